@@ -68,6 +68,7 @@ SUBPAGES = {
     ],
     "docs/reference/api": [
         "api/simswarm",
+        "api/records",
         "api/testing",
         "api/lab",
         "api/history",

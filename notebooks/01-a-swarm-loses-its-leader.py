@@ -63,7 +63,7 @@ def find_times(kind, **fields):
         record.t - crashed_at
         for record in swarm.trace.records(kind)
         if record.t > crashed_at
-        and all(record.get(name) == value for name, value in fields.items())
+        and all(getattr(record, name) == value for name, value in fields.items())
     ]
 
 

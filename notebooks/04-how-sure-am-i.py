@@ -63,7 +63,7 @@ table.plot()
 def count_campaigns(run):
     """Return the number of times that a manager became a candidate after the crash at 5 s."""
     records = run.trace.records("raft.role")
-    return sum(record.t > 5 and record.get("role") == "candidate" for record in records)
+    return sum(record.t > 5 and record.role == "candidate" for record in records)
 
 
 failover_times = table["leader_elected"]

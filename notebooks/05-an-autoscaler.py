@@ -149,7 +149,7 @@ plt.show()
 # %%
 for call in crashed.trace.records("call"):
     if call.t > 0:
-        print(f"{call.t:.0f} s: {call.get('error') or 'scaled'}")
+        print(f"{call.t:.0f} s: {call.error or 'scaled'}")
 
 # %% [markdown]
 # Step through such a crash below. This run has no clients, so that it shows only the election and the command.

@@ -95,28 +95,28 @@ run.view(at="45s")
 def list_tasks(run, second):
     """Return the latest record of each task that was supposed to run at that time."""
     records = run.trace.records("task.state")
-    latest = {record.get("task"): record for record in records if record.t <= second}
-    return [task for task in latest.values() if task.get("desired") in ("ready", "running")]
+    latest = {record.task: record for record in records if record.t <= second}
+    return [task for task in latest.values() if task.desired in ("ready", "running")]
 
 
 def waiting_tasks(run):
     """Return the mean number of pending tasks."""
     samples = [list_tasks(run, second) for second in range(0, END, 2)]
-    return np.mean([sum(task.get("to") == "pending" for task in tasks) for tasks in samples])
+    return np.mean([sum(task.to == "pending" for task in tasks) for tasks in samples])
 
 
 def nodes_in_use(run):
     """Return the mean number of nodes that have a task."""
     samples = [list_tasks(run, second) for second in range(0, END, 2)]
-    return np.mean([len({task.get("assigned") for task in tasks} - {None}) for tasks in samples])
+    return np.mean([len({task.assigned for task in tasks} - {None}) for tasks in samples])
 
 
 def list_losses(run):
     """For each crash and each service that it hit, yield the numbers of lost and running tasks."""
     for crash in run.trace.records("process.crash"):
-        tasks = [task for task in list_tasks(run, crash.t) if task.get("to") == "running"]
-        running = Counter(task.get("service") for task in tasks)
-        lost = Counter(task.get("service") for task in tasks if task.get("assigned") == crash.node)
+        tasks = [task for task in list_tasks(run, crash.t) if task.to == "running"]
+        running = Counter(task.service for task in tasks)
+        lost = Counter(task.service for task in tasks if task.assigned == crash.node)
         yield from ((lost[service], running[service]) for service in lost)
 
 
@@ -203,15 +203,15 @@ def at_most_four(task, nodes):
 
 def separates_sizes(tasks, zones):
     large = ("s2", "s5", "s8", "s11")
-    return all((task.get("service") in large) == (task.get("assigned") >= "w4") for task in tasks)
+    return all((task.service in large) == (task.assigned >= "w4") for task in tasks)
 
 
 def separates_zones(tasks, zones):
-    return len({(task.get("service"), zones[task.get("assigned")]) for task in tasks}) == len(tasks)
+    return len({(task.service, zones[task.assigned]) for task in tasks}) == len(tasks)
 
 
 def limits_tasks(tasks, zones):
-    return all(count <= 4 for count in Counter(task.get("assigned") for task in tasks).values())
+    return all(count <= 4 for count in Counter(task.assigned for task in tasks).values())
 
 
 def always_holds(rule, strategy):

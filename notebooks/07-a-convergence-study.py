@@ -149,7 +149,7 @@ def build_scenario(graph):
 def gossip_time(run):
     """Return the seconds from the start of the new container until all nodes knew of it."""
     records = run.trace.records("engine.container")
-    started = max(record.t for record in records if record.get("action") == "start")
+    started = max(record.t for record in records if record.action == "start")
     return run.expectations[0].at - started
 
 
@@ -237,7 +237,7 @@ attempt
 # %% jupyter={"source_hidden": true} tags=["hide-cell"]
 def solved_start_gap(run):
     records = run.trace.records("task.state")
-    starts = [record.t for record in records if record.get("to") == "running"]
+    starts = [record.t for record in records if record.to == "running"]
     return max(starts) - min(starts)
 
 

@@ -15,6 +15,7 @@ import simswarm
 from simswarm.cli.show import format_run_command
 from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace.scenario import EventFired
 
 SCENARIO_FOLDERS = ("teaching", "incidents")
 ABOUT_THE_INITIAL_DEPLOY = ("missing-bind-folder", "placement", "wrong-constraint")
@@ -37,7 +38,9 @@ def find_opening_time(run: simswarm.Run) -> float:
     """
     if run.scenario.name in ABOUT_THE_INITIAL_DEPLOY:
         return 0
-    events = (record.t_ns for record in run.trace if record.kind == "event" and record.t_ns > 0)
+    events = (
+        record.t_ns for record in run.trace if isinstance(record, EventFired) and record.t_ns > 0
+    )
     return next(events, 0) / SECOND
 
 

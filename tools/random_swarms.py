@@ -28,6 +28,7 @@ import simswarm
 from simswarm.parallel.executor import create_process_pool
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND, parse_duration
+from simswarm.swarm.base.trace.committed import TaskStateChanged
 from simswarm.testing.strategies import GeneratedScenario, list_failures, scenarios
 from tools.benchmarks.machine import describe
 from tools.benchmarks.running import ROOT
@@ -101,8 +102,8 @@ def late_tasks(run: Run, since: float) -> list[str]:
     """Return the tasks that a converged swarm has created."""
     created = [
         record
-        for record in run.trace.records("task.state")
-        if record.get("from") is None and record.t > since
+        for record in run.trace
+        if isinstance(record, TaskStateChanged) and record.previous is None and record.t > since
     ]
     return [f"a task was created after the swarm had converged: {record}" for record in created[:1]]
 

@@ -24,7 +24,11 @@ from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import NodeStateChanged, NodeStateName
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.faults import NetworkHealed, ProcessCrashed, ProcessRestarted
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 
 Facts = Mapping[str, float | None]
 """The facts of one step, by their columns in a recording. None: it didn't happen in that step."""
@@ -82,9 +86,9 @@ def extract_facts(trace: Sequence[TraceRecord], start: float, end: float) -> Fac
     node = _find_last_target(history)
     back = _find_end_of_outage(history, start)
     elections = [record.t for record in history if record.t >= start and _is_election(record)]
-    states = [record for record in history if record.kind == "node.state"]
-    own_states = [record for record in states if record.get("subject") == node]
-    downs = [record for record in states if record.t >= start and record.get("to") == "down"]
+    states = [record for record in history if isinstance(record, NodeStateChanged)]
+    own_states = [record for record in states if record.subject == node]
+    downs = [record for record in states if record.t >= start and record.to == "down"]
     return {
         "back_s": back - start,
         "elections": len(elections),
@@ -92,15 +96,15 @@ def extract_facts(trace: Sequence[TraceRecord], start: float, end: float) -> Fac
         "leaderless_s": _measure_time_without_leader(history, start, end),
         "down_s": _measure_time_to_state(own_states, "down", start),
         "ready_s": _measure_time_to_state(own_states, "ready", back),
-        "others_down": len({record.get("subject") for record in downs} - {node}),
+        "others_down": len({record.subject for record in downs} - {node}),
     }
 
 
 def _find_last_target(history: Sequence[TraceRecord]) -> str | None:
     """Return the last node that an event targeted. A partition lists the cut-off node first."""
     for record in reversed(history):
-        if record.kind == "event" and (targets := record.get("targets")):
-            return str(targets[0])
+        if isinstance(record, EventFired) and record.targets:
+            return record.targets[0]
     return None
 
 
@@ -108,25 +112,27 @@ def _find_end_of_outage(history: Sequence[TraceRecord], start: float) -> float:
     """Return the time at which a node returned in a step, or else the step's start."""
     records = [record for record in history if record.t >= start]
     for record in records:
-        if record.kind == "network.heal":
+        if isinstance(record, NetworkHealed):
             return record.t
-        if record.kind == "process.restart":
+        if isinstance(record, ProcessRestarted):
             # A real manager starts Raft up to seconds after its dockerd, a simulated one at once.
-            roles = (role for role in records if role.kind == "raft.role")
+            roles = (role for role in records if isinstance(role, RaftRoleChanged))
             return next((role.t for role in roles if role.node == record.node), record.t)
     return start
 
 
 def _is_election(record: TraceRecord) -> bool:
-    return record.kind == "raft.role" and record.get("role") == "leader"
+    return isinstance(record, RaftRoleChanged) and record.role == "leader"
 
 
-def _measure_time_to_state(states: Sequence[TraceRecord], state: str, since: float) -> float | None:
+def _measure_time_to_state(
+    states: Sequence[NodeStateChanged], state: NodeStateName, since: float
+) -> float | None:
     """Return the seconds until a node enters a state; None if it is in it, or never enters it."""
     changes = [record for record in states if record.t >= since]
-    if changes and changes[0].get("from") == state:
+    if changes and changes[0].previous == state:
         return None
-    return next((record.t - since for record in changes if record.get("to") == state), None)
+    return next((record.t - since for record in changes if record.to == state), None)
 
 
 def _measure_time_without_leader(history: Sequence[TraceRecord], start: float, end: float) -> float:
@@ -139,7 +145,7 @@ def _measure_time_without_leader(history: Sequence[TraceRecord], start: float, e
             if leader is None:
                 seconds += now - lost_at
             leader = record.node
-        elif record.node == leader and record.kind in ("raft.role", "process.crash"):
+        elif record.node == leader and isinstance(record, RaftRoleChanged | ProcessCrashed):
             leader = None
             lost_at = now
     if leader is None:

@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 
 import simswarm
+from simswarm.swarm.base.trace.gossip import ServiceRecordChanged
 
 RECORDING = Path(__file__).resolve().parents[1] / "tests/data/short-partitions.csv"
 ENGINES = {"28.5.2": "28.5.2", "29.7-gossip": "29.7", "29.8.0-dev": "29.8"}
@@ -64,12 +65,14 @@ def simulate_delay(engine: str, seed: int) -> float | None:
     text = SCENARIO.format(engine=engine, start=start, seconds=seconds, end=healed + 90)
     trace = simswarm.run(text, seed).trace
     records = [
-        record for record in trace.records("overlay.record") if record.get("service") == "db"
+        record
+        for record in trace
+        if isinstance(record, ServiceRecordChanged) and record.service == "db"
     ]
-    if len({record.get("task") for record in records}) > 1:
+    if len({record.task for record in records}) > 1:
         return None
     last_records = {record.node: record for record in records}.values()
-    if any(record.get("action") != "add" for record in last_records):
+    if any(record.action != "add" for record in last_records):
         return math.inf
     return max(0, *(record.t - healed for record in last_records))
 

@@ -25,7 +25,9 @@ from simswarm.parallel.executor import create_process_pool
 from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import NodeStateChanged, TaskStateChanged, TaskStateName
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from tools.origin import REPORTS, written_by
 
 SHARES = (0.05, 0.25, 0.5, 0.75, 0.95)
@@ -104,61 +106,65 @@ class Timer:
     exact: float = 0.0
 
 
-def _times(
-    records: Sequence[TraceRecord], kind: str, since: float, **fields: object
+def _list_times_down(records: Sequence[TraceRecord], since: float, subject: str) -> list[float]:
+    changes = (record for record in records if isinstance(record, NodeStateChanged))
+    downs = (change for change in changes if change.subject == subject and change.to == "down")
+    return [down.t for down in downs if down.t >= since]
+
+
+def _list_task_times(
+    records: Sequence[TraceRecord], since: float, state: TaskStateName
 ) -> list[float]:
+    """Return the times at which tasks have entered a state."""
+    changes = (record for record in records if isinstance(record, TaskStateChanged))
     return [
-        record.t
-        for record in records
-        if record.kind == kind
-        and record.t >= since
-        and (kind != "task.state" or record.get("from") != record.get("to"))
-        and all(record.get(name) == value for name, value in fields.items())
+        change.t
+        for change in changes
+        if change.t >= since and change.previous != change.to == state
     ]
+
+
+def _list_elections(records: Sequence[TraceRecord]) -> list[RaftRoleChanged]:
+    roles = (record for record in records if isinstance(record, RaftRoleChanged))
+    return [role for role in roles if role.role == "leader"]
 
 
 def _down_after(subject: str) -> Reader:
     def read(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
-        yield from (
-            t - start for t in _times(records, "node.state", start, subject=subject, to="down")[:1]
-        )
+        yield from (t - start for t in _list_times_down(records, start, subject)[:1])
 
     return read
 
 
 def _elected(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
-    won = [
-        record
-        for record in records
-        if record.kind == "raft.role" and record.get("role") == "leader"
-    ]
-    if won[-1].get("term") == won[0].get("term") + 1:  # otherwise the first vote was refused
+    won = _list_elections(records)
+    if won[-1].term == won[0].term + 1:  # otherwise the first vote was refused
         yield won[-1].t - start
 
 
 def _down_after_election(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
-    led = _times(records, "raft.role", start, role="leader")
-    for t in _times(records, "node.state", start, subject="m1", to="down")[:1]:
+    led = [election.t for election in _list_elections(records) if election.t >= start]
+    for t in _list_times_down(records, start, "m1")[:1]:
         yield t - led[-1]
 
 
 def _restarted(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
     """Return the time from a task's end, when its replacement is created, until the replacement may
     run."""
-    created: dict[object, float] = {}
+    created: dict[str, float] = {}
     for record in records:
-        if record.kind != "task.state":
+        if not isinstance(record, TaskStateChanged):
             continue
-        if record.get("from") is None:
-            created[record.get("task")] = record.t
-        elif record.get("from") == record.get("to") and record.get("desired") == "running":
-            yield record.t - created[record.get("task")]
+        if record.previous is None:
+            created[record.task] = record.t
+        elif record.previous == record.to and record.desired == "running":
+            yield record.t - created[record.task]
 
 
 def _update_steps(records: Sequence[TraceRecord], start: float) -> Iterator[float]:
     """Return the time from the start of a new task until the next slot is updated."""
-    ran = _times(records, "task.state", start, to="running")
-    created = _times(records, "task.state", start, to="new")
+    ran = _list_task_times(records, start, "running")
+    created = _list_task_times(records, start, "new")
     yield from (later - earlier for earlier, later in zip(ran, created[1:], strict=False))
 
 

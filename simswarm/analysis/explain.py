@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import TypeAlias
 
 from simswarm.report.task_path import TaskPath, TaskPaths
 from simswarm.runner.options import RunOptions
@@ -16,8 +17,10 @@ from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.seek import replay_until
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
-from simswarm.swarm.base.trace_schema import COMMITTED_KINDS
+from simswarm.swarm.base.trace.committed import TaskMessageChanged, TaskStateChanged
+from simswarm.swarm.base.trace.consensus import NewClusterForced
+from simswarm.swarm.base.trace.nodes import TaskAwaitsVolumes
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.manager.scheduler.explain import Decision
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.node.node import Node
@@ -25,6 +28,7 @@ from simswarm.worlds.sim.world import as_simulated
 
 AFTERMATH: Duration = 30 * SECOND
 """The time after a request within which gossip usually repairs a stale routing table."""
+_StatusRecord: TypeAlias = TaskStateChanged | TaskMessageChanged | TaskAwaitsVolumes
 
 
 @dataclass(frozen=True)
@@ -69,12 +73,12 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     paths = TaskPaths(record for record in trace if record.t_ns <= at)
     path = paths.find(name)
     records = _list_task_records((record for record in trace if record.t_ns <= at), path)
-    changes = [record for record in records if record.kind == "task.state"]
+    changes = [record for record in records if isinstance(record, TaskStateChanged)]
     last = changes[-1]
-    placed = next((change for change in changes if change.get("to") == "assigned"), None)
+    placed = next((change for change in changes if change.to == "assigned"), None)
     decided = at if placed is None else placed.t_ns - 1
     decision = None
-    if placed is not None or last.get("to") == "pending":
+    if placed is not None or last.to == "pending":
         at_decision = runner if placed is None else replay_until(scenario, decided)
         decision = _compute_scheduling_decision(at_decision, path.id)
     if placed is None and decision is not None:
@@ -83,28 +87,28 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         decision = decision._replace(candidates=candidates)
     elif placed is not None and decision is not None:
         chosen = [candidate.node for candidate in decision.candidates if candidate.chosen]
-        if chosen and chosen != [placed.get("assigned")]:
+        if chosen and chosen != [placed.assigned]:
             decision = None  # The state has changed in between, so this table would mislead.
-    entered = next(change for change in changes if change.get("to") == last.get("to"))
-    awaits = [record.get("volumes") for record in records if record.kind == "task.awaits"]
-    waits = last.get("to") == "preparing" and awaits and awaits[-1]
-    latest = [record for record in records if record.kind in ("task.state", "task.message")][-1]
-    node = str(last.get("assigned") or "")
+    entered = next(change for change in changes if change.to == last.to)
+    awaits = [record.volumes for record in records if isinstance(record, TaskAwaitsVolumes)]
+    waits = last.to == "preparing" and awaits and awaits[-1]
+    latest = [record for record in records if not isinstance(record, TaskAwaitsVolumes)][-1]
+    node = last.assigned or ""
     containers = runner.state.truth.containers
     return Explanation(
         name=name,
         id=path.id,
         at=at,
-        state=str(last.get("to")),
-        desired=str(last.get("desired")),
+        state=last.to,
+        desired=last.desired,
         node=node,
-        message=str(latest.get("message")),
-        error=f"waits for volume {awaits[-1]}" if waits else str(latest.get("error")),
+        message=latest.message,
+        error=f"waits for volume {awaits[-1]}" if waits else latest.error,
         since=entered.t_ns,
         decided=at if placed is None else placed.t_ns,
         decision=decision,
         path=path,
-        is_container_gone=last.get("to") == "running" and (node, path.id) not in containers,
+        is_container_gone=last.to == "running" and (node, path.id) not in containers,
         others=tuple(
             other
             for other in paths.paths.values()
@@ -113,21 +117,20 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     )
 
 
-def _list_task_records(trace: Iterable[TraceRecord], path: TaskPath) -> list[TraceRecord]:
-    """Return a task's records, without the changes that a forced new cluster has discarded.
+def _list_task_records(trace: Iterable[TraceRecord], path: TaskPath) -> list[_StatusRecord]:
+    """Return a task's status records, without the changes that a forced new cluster has discarded.
 
     A lost task keeps all its records, because nothing else is known about it.
     """
-    records: list[TraceRecord] = []
+    records: list[_StatusRecord] = []
     for record in trace:
-        if record.get("task", None) == path.id:
+        if isinstance(record, _StatusRecord) and record.task == path.id:
             records.append(record)
-        elif record.kind == FORCED_NEW_CLUSTER and not path.is_lost:
+        elif isinstance(record, NewClusterForced) and not path.is_lost:
             records = [
                 earlier
                 for earlier in records
-                if earlier.kind not in COMMITTED_KINDS
-                or earlier.get("index") <= record.get("index")
+                if isinstance(earlier, TaskAwaitsVolumes) or earlier.index <= record.index
             ]
     return records
 

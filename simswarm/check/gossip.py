@@ -19,7 +19,8 @@ from typing import NamedTuple
 from simswarm.check.invariant import Announce, Invariant, stop_invariants
 from simswarm.swarm.base.effects import Channel, Deliver, Effect, Input, Observe, Send
 from simswarm.swarm.base.time import SECOND, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.nodes import MessageMalformed, MessageRefused
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.gossip.agent import GossipAgent, Packet, StateExchange
 from simswarm.swarm.gossip.discovery import ServiceDiscovery
@@ -386,8 +387,9 @@ def _decode_received_message(
     """Return the content of the gossip message that a step processed, or `_NO_CONTENT`."""
     if type(step_input) is not Deliver or codec.peek_tag(step_input.frame) not in _GOSSIP_TAGS:
         return _NO_CONTENT
-    if effects and type(effects[0]) is Observe and effects[0].kind.startswith("net."):
-        return _NO_CONTENT  # refused or malformed
+    first = effects[0] if effects else None
+    if type(first) is Observe and isinstance(first.record, MessageRefused | MessageMalformed):
+        return _NO_CONTENT
     return _decode_if_decryptable(agent, step_input.frame)
 
 

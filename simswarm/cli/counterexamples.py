@@ -15,8 +15,8 @@ from simswarm.cli.progress import show_spinner
 from simswarm.cli.state import print_detail, put
 from simswarm.cli.strategy import format_strategy_option
 from simswarm.files.userfiles import OptionalOutput, write_file
+from simswarm.printable import escape_for_single_line
 from simswarm.quoting import format_path
-from simswarm.swarm.base.printable import escape_for_single_line
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from simswarm.analysis.explain import Explanation
     from simswarm.report.task_path import TaskPath
-    from simswarm.swarm.base.trace import TraceRecord
+    from simswarm.swarm.base.trace.record import TraceRecord
     from simswarm.swarm.manager.scheduler.explain import Decision
     from simswarm.swarm.model.specs import Resources
 

@@ -67,7 +67,7 @@ if TYPE_CHECKING:
     from simswarm.live.runner import AnyLiveWorld
     from simswarm.live.supervisor.state import StateFolder
     from simswarm.runner.results.run import Run
-    from simswarm.swarm.base.trace import TraceRecord
+    from simswarm.swarm.base.trace.record import TraceRecord
 
 FOREVER = 1 << 62
 """A practically infinite duration, in nanoseconds."""

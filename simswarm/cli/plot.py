@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from simswarm.runner.results.bundle import Bundle
     from simswarm.runner.results.journal import Row
     from simswarm.scenario.model import Scenario
-    from simswarm.swarm.base.trace import TraceRecord
+    from simswarm.swarm.base.trace.record import TraceRecord
 
 GOSSIP_KINDS = ("spread", "views", "stale")
 SWEEP_KINDS = ("ecdf", "band", "phases")
@@ -242,6 +242,7 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
     from simswarm.cli.options import parse_time_option
     from simswarm.report.plots.kinds import PLOTS
     from simswarm.report.plots.phases import plot_run_phases
+    from simswarm.swarm.base.trace.gossip import OverlayMembershipChanged
 
     opened = open_bundle(str(bundle))
     if kind == "requests":
@@ -252,7 +253,9 @@ def _plot_run(bundle: Path, kind: str, at: str | None) -> Drawing:
         seconds = None if at is None else parse_time_option(at, "--at") / 1e9
         if seconds is not None and seconds > end:
             raise InvalidUsage(f"--at {at}: the run ends at {end:g} s")
-        if kind in GOSSIP_KINDS and all(record.kind != "overlay.network" for record in records):
+        if kind in GOSSIP_KINDS and not any(
+            isinstance(record, OverlayMembershipChanged) for record in records
+        ):
             records = _rerun_with_gossip(opened, end)
         try:
             if kind == "phases":

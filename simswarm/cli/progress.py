@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 from simswarm.cli.state import print_status, state
-from simswarm.swarm.base.printable import printable
+from simswarm.printable import printable
 
 LINE_PERIOD = 10.0
 """The interval between progress lines when there is no terminal, in seconds."""

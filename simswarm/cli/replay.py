@@ -185,6 +185,7 @@ def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
     from simswarm.report.story.story import Story
     from simswarm.runner.seek import replay_until
     from simswarm.runner.traffic.outages import RECOVERED
+    from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
 
     scenario = runner.scenario
     end = runner.end
@@ -195,7 +196,7 @@ def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
         records += [
             record
             for record in later.world.trace
-            if record.t_ns > end and record.kind in ("request.failed", "traffic.state")
+            if record.t_ns > end and isinstance(record, RequestFailed | FlowStateChanged)
         ]
     return [line for line in Story(scenario).tell(records) if line.t <= end]
 

@@ -6,10 +6,11 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 if TYPE_CHECKING:
-    from simswarm.runner.expectations.checker import ExpectationResult, Verdict
+    from simswarm.runner.expectations.checker import ExpectationResult
     from simswarm.runner.results.coverage import FaultCoverage
     from simswarm.runner.results.run import Run
     from simswarm.runner.results.schema import Spared
+    from simswarm.swarm.base.trace.scenario import Verdict
 
 SeedVerdicts: TypeAlias = "Mapping[int, Verdict]"
 """The verdict of each seed with which a scenario was run."""

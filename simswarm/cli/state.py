@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Literal, TextIO, get_args
 
-from simswarm.swarm.base.printable import escape_for_single_line, printable
+from simswarm.printable import escape_for_single_line, printable
 
 if TYPE_CHECKING:
     from simswarm.report.pipeline import CiOutcome

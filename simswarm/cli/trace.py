@@ -87,7 +87,7 @@ def trace(
 
 
 def _check_kind(pattern: str) -> None:
-    from simswarm.swarm.base.trace_schema import match_kinds
+    from simswarm.swarm.base.trace.kinds import match_kinds
 
     try:
         match_kinds(pattern)

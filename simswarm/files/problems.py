@@ -18,8 +18,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from simswarm.printable import escape_for_single_line, printable
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.printable import escape_for_single_line, printable
 
 DEDUPLICATED_CODES = ("W209", "W211", "W212")
 """The codes of warnings that are reported only once, even if many services cause them."""

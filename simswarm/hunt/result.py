@@ -42,7 +42,6 @@ from simswarm.report.story.lines import Line
 from simswarm.report.viewer import Recording
 from simswarm.report.viewer.narrative import Transcript, find_last_decisive_steps, narrate
 from simswarm.report.viewer.raft_trace import extract_raft_steps
-from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
     CARD,
@@ -62,6 +61,7 @@ from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base import values
 from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.base.trace.scenario import Verdict
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 from simswarm.worlds.sim.recorder import trace_digest
 

@@ -55,7 +55,8 @@ from simswarm.report.viewer import DOWN, NodeState, ProtocolStep, SentMessage
 from simswarm.report.viewer.narrative import Transcript
 from simswarm.report.viewer.raft_trace import describe_fault
 from simswarm.swarm.base import effects
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import NetworkHealed, ProcessCrashed
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.driver import Host
 
@@ -134,12 +135,12 @@ class _RecordedTrial(LabTrial):
 
     def on_record(self, record: TraceRecord) -> None:
         text = describe_fault(record)
-        if record.kind == "process.crash":
+        if isinstance(record, ProcessCrashed):
             member = self.members.pop(record.node)
             if member.durable < member.saves:
                 text += f"; its disk had confirmed {member.durable} of {member.saves} saves"
             self.add(record.node, text, state=NodeState(DOWN), fault=True)
-        elif text and not (self._is_healing and record.kind == "network.heal"):
+        elif text and not (self._is_healing and isinstance(record, NetworkHealed)):
             self.add(record.node, text, fault=True)
 
     def on_boot(

@@ -23,7 +23,7 @@ from simswarm.hunt.raft.kv_state_machine import (
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.hunt.register_commands import decode_command
 from simswarm.swarm.base.effects import Call, Deliver, Effect, Input, Reply, Write
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.sim.driver import Host
 
 

@@ -27,7 +27,7 @@ from simswarm.lab.arguments import LabError
 from simswarm.lab.hosting import Group
 from simswarm.lab.vocabulary import View
 from simswarm.swarm.base.effects import Deliver, Effect, Input, Send, Write, WriteMode
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import SimulatedWorld
 

@@ -24,7 +24,9 @@ from simswarm.scenario.masking import SecretMasker
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord, create_trace_record
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import SwarmConverged, SwarmFormed
 from simswarm.worlds.live.interrupts import deferred_interrupts
 
 WATCH_PERIOD: Duration = 250 * MILLISECOND
@@ -47,7 +49,7 @@ class LiveStory:
         """Process the next records of the trace."""
         for record in records:
             self._story.on_record(record)
-            if record.kind == "swarm.converged":
+            if isinstance(record, SwarmConverged):
                 self._is_deploying = False
 
     def close(self) -> None:
@@ -153,7 +155,7 @@ def _insert_swarm_up(backlog: Sequence[TraceRecord], t: Instant) -> list[TraceRe
     earlier = [record for record in backlog if record.t_ns < t]
     leader, term = "", 0
     for record in earlier:
-        if record.kind == "raft.role" and record.get("role") == "leader":
-            leader, term = record.node, record.get("term")
-    swarm_up = create_trace_record(t, "", "swarm.up", (("leader", leader), ("term", term)))
+        if isinstance(record, RaftRoleChanged) and record.role == "leader":
+            leader, term = record.node, record.term
+    swarm_up = SwarmFormed(t_ns=t, leader=leader, term=term)
     return [*earlier, swarm_up, *backlog[len(earlier) :]]

@@ -9,7 +9,10 @@ from __future__ import annotations
 from collections import defaultdict
 
 from simswarm.runner.state.view import ClusterView
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.gossip import OverlayMembershipChanged, ServiceRecordChanged
+from simswarm.swarm.base.trace.nodes import NodeLeft
+from simswarm.swarm.base.trace.record import TraceRecord
 
 
 class KnownTasks:
@@ -25,17 +28,16 @@ class KnownTasks:
     def on_record(self, record: TraceRecord) -> None:
         """Update the reconstructed gossip tables from a trace record."""
         node = record.node
-        network = record.get("network", None)
-        match record.kind, record.get("action", None):
-            case "overlay.network", "join":
-                self._joined[node].add(network)
-            case "overlay.network", _:
-                self._joined[node].discard(network)
-            case "overlay.record", "add":
-                self._tasks[node][network, record.get("task")] = record.get("service")
-            case "overlay.record", _:
-                self._tasks[node].pop((network, record.get("task")), None)
-            case "process.crash" | "node.left", _:
+        match record:
+            case ServiceRecordChanged(action="add"):
+                self._tasks[node][record.network, record.task] = record.service
+            case ServiceRecordChanged():
+                self._tasks[node].pop((record.network, record.task), None)
+            case OverlayMembershipChanged(action="join"):
+                self._joined[node].add(record.network)
+            case OverlayMembershipChanged():
+                self._joined[node].discard(record.network)
+            case ProcessCrashed() | NodeLeft():
                 self._joined.pop(node, None)
                 self._tasks.pop(node, None)
 

@@ -33,6 +33,7 @@ from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace.gossip import MemberStateChanged
 from simswarm.worlds.live.guest.commands import CountGossipPeers, HasIPVS
 from simswarm.worlds.sim.traffic.balancer import HEALTHY_THRESHOLD
 from simswarm.worlds.sim.traffic.requests import (
@@ -206,7 +207,7 @@ class LiveTraffic(TrafficRunner):
             seen = [count for count in counts if count]
             return all(count >= len(seen) for count in seen)
         truth = GroundTruth()
-        for record in self._live.get_buffered_records("gossip.member"):
+        for record in self._live.get_buffered_records(MemberStateChanged):
             truth.on_record(record)
         return all(truth.gossip_group_size(node) >= len(nodes) for node in nodes)
 

@@ -39,9 +39,10 @@ from simswarm.live.supervisor.takedown import (
     terminate_swarm,
 )
 from simswarm.live.supervisor.world import LiveWorld
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import FailedPrecondition, SimswarmError
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace.faults import ProcessCrashed, ProcessRestarted
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.live.guest.commands import KeepRunning, ListPrograms, Program
 from simswarm.worlds.live.traces import Observed, TraceWriter
 
@@ -139,7 +140,9 @@ class Watchdog:
     def _schedule_restart(self, name: str, reason: str) -> None:
         delay = self._restarts.plan(name, time.monotonic_ns())
         _log(f"{name}: {reason}; restarting in {delay / SECOND:g} s")
-        self._append_trace_record(name, "process.crash", lose="nothing", reason=reason)
+        self._append_trace_record(
+            name, ProcessCrashed(targets=(name,), lose="nothing", reason=reason)
+        )
 
     def _restart_nodes(self, names: list[str]) -> None:
         """Restart nodes, and schedule another attempt if it fails."""
@@ -148,7 +151,7 @@ class Watchdog:
             world.attach(skip=True)
             for name in names:
                 self._append_trace_record(
-                    name, "process.restart", boot=world.host(name).boot_number + 1
+                    name, ProcessRestarted(targets=(name,), boot=world.host(name).boot_number + 1)
                 )
                 world.boot(name)
             world.wait_booted()
@@ -160,14 +163,13 @@ class Watchdog:
         finally:
             world.close()
 
-    def _append_trace_record(self, name: str, kind: str, **fields: Field) -> None:
+    def _append_trace_record(self, name: str, record: TraceRecord) -> None:
         """Append a record to the trace of a dead node, on a best-effort basis."""
         if self._fleet is not None:
             return  # Its trace is in its host.
         with contextlib.suppress(OSError):
             trace = TraceWriter(self._state.trace_file(name))
-            pairs = (("targets", (name,)), *fields.items())
-            trace.add(Observed(time.monotonic_ns(), kind, pairs))
+            trace.add(Observed(time.monotonic_ns(), record))
             trace.close()
 
 

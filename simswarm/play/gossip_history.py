@@ -15,7 +15,8 @@ from typing import Literal
 from simswarm.play.raft_history import HISTORY_LIMIT, MESSAGE_WINDOW, Fate, list_newer
 from simswarm.swarm.base.effects import Channel, Deliver, Effect, Input, Send
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.messages import FrameDelivered, FrameRecord, FrameSent
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.gossip.agent import Packet, Part
 from simswarm.swarm.gossip.probe import Ack, IndirectPing, Nack, Ping
 from simswarm.swarm.wire import codec
@@ -136,12 +137,12 @@ class GossipHistory:
         self._sequences.clear()
         self._frames.clear()
 
-    def _on_frame(self, event: str, flow: Flow, frame: bytes, why: str) -> None:
-        if event == "net.sent" or flow.channel not in _CHANNELS:
+    def _on_frame(self, event: type[FrameRecord], flow: Flow, frame: bytes, why: str) -> None:
+        if event is FrameSent or flow.channel not in _CHANNELS:
             return
         for position, sent in enumerate(self._frames):
             if sent is frame:  # The requests to several relays are equal.
-                fate: Fate = "arrived" if event == "net.delivered" else "lost"
+                fate: Fate = "arrived" if event is FrameDelivered else "lost"
                 message = replace(self._probe.messages[position], fate=fate)
                 self._record_message(position, message)
                 is_ack = message.kind == "ack" and flow.channel is Channel.GOSSIP

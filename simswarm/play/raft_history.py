@@ -16,7 +16,8 @@ from zlib import crc32
 from simswarm.play.raft_entries import describe_entry
 from simswarm.swarm.base.effects import Channel, Effect, Input
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.messages import FrameDelivered, FrameRecord, FrameSent
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.manager.replica import Replica
 from simswarm.swarm.node import Node
 from simswarm.swarm.raft import Entry
@@ -188,12 +189,12 @@ class RaftHistory:
             _drop_oldest(self._descriptions)
         return self._descriptions[key]
 
-    def _on_frame(self, event: str, flow: Flow, frame: bytes, why: str) -> None:
+    def _on_frame(self, event: type[FrameRecord], flow: Flow, frame: bytes, why: str) -> None:
         if flow.channel not in _CHANNELS:
             return
         source, target = flow.source.name, flow.target.name
         key = (source, target, id(frame))
-        if event == "net.sent":
+        if event is FrameSent:
             if (words := _label_message(codec.decode(frame))) is None:
                 return
             is_blocked = flow.link.stalls_streams or not flow.target.running
@@ -203,7 +204,7 @@ class RaftHistory:
             _drop_oldest(self._under_way)
         elif key in self._under_way:
             _, sent = self._under_way.pop(key)
-            message = replace(sent, fate="arrived" if event == "net.delivered" else "lost")
+            message = replace(sent, fate="arrived" if event is FrameDelivered else "lost")
             if message == sent:
                 return
         else:

@@ -8,7 +8,13 @@ from typing import Literal, get_args
 from simswarm.docker.units import strip_image_digest
 from simswarm.play.playground import Playground
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import NodeStateChanged, TaskStateChanged
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.containers import ContainerChanged
+from simswarm.swarm.base.trace.gossip import MemberStateChanged
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
+from simswarm.swarm.base.trace.traffic import ResponseReceived
 
 Layer = Literal["tasks", "raft", "gossip", "requests", "trust"]
 STEP_LIMIT: Duration = 30 * SECOND
@@ -62,28 +68,28 @@ async def step_to_next_event(playground: Playground, layer: Layer | None) -> Non
                 playground.pause(f"no event for {STEP_LIMIT // SECOND} s")
 
 
-def _name_task(record: TraceRecord, node: str) -> str:
+def _name_task(record: TaskStateChanged | ContainerChanged, node: str | None) -> str:
     """Name a task with its image, because the old and the new task of an update share a slot."""
-    image = strip_image_digest(record.get("image"))
-    return f"{record.get('service')}.{record.get('slot') or node} ({image})"
+    image = strip_image_digest(record.image)
+    return f"{record.service}.{record.slot or node} ({image})"
 
 
 def _describe_record(record: TraceRecord, layer: Layer) -> Iterator[str]:
     """Yield the description of a trace record if the layer draws it."""
     node = record.node
-    match layer, record.kind:
-        case _, "event":
-            yield str(record.get("text"))
-        case "tasks", "task.state" if record.get("from") != record.get("to"):
-            yield f"task {_name_task(record, record.get('assigned'))} is {record.get('to')}"
-        case "tasks", "engine.container" if record.get("action") in ("start", "die"):
-            yield f"container of {_name_task(record, node)} on {node}: {record.get('action')}"
-        case "tasks", "node.state":
-            yield f"the managers see {record.get('subject')} as {record.get('to')}"
-        case "raft", "raft.role":
-            yield f"{node} is {record.get('role')} in term {record.get('term')}"
-        case "gossip", "gossip.member":
-            yield f"{node} sees {record.get('subject')} as {record.get('to')}"
-        case "requests", "traffic.response":
-            outcome = record.get("error") or f"{record.get('answerer')} responds"
+    match layer, record:
+        case _, EventFired():
+            yield record.text
+        case "tasks", TaskStateChanged() if record.previous != record.to:
+            yield f"task {_name_task(record, record.assigned)} is {record.to}"
+        case "tasks", ContainerChanged(action="start" | "die"):
+            yield f"container of {_name_task(record, node)} on {node}: {record.action}"
+        case "tasks", NodeStateChanged():
+            yield f"the managers see {record.subject} as {record.to}"
+        case "raft", RaftRoleChanged():
+            yield f"{node} is {record.role} in term {record.term}"
+        case "gossip", MemberStateChanged():
+            yield f"{node} sees {record.subject} as {record.to}"
+        case "requests", ResponseReceived():
+            outcome = record.error or f"{record.answerer} responds"
             yield f"request at {node}: {outcome}"

@@ -29,9 +29,9 @@ from simswarm.play.playground import DIFFERENT_RUN_WARNING, Playground
 from simswarm.play.program import NOT_FOUND, CommandError
 from simswarm.play.prompt import Prompt, is_blank
 from simswarm.play.stepping import EventReader
+from simswarm.printable import printable
 from simswarm.serve.endpoints.simulation_control import list_violations
 from simswarm.swarm.base.errors import ScenarioError, describe_os_error
-from simswarm.swarm.base.printable import printable
 
 _CLEAR_SCREEN = "\x1b[H\x1b[2J"
 

@@ -15,7 +15,8 @@ from simswarm.play.raft_history import HISTORY_LIMIT, list_newer
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.effects import Effect, Input, Observe, Write, Written
 from simswarm.swarm.base.time import SECOND, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.manager.replica import Replica
 from simswarm.swarm.model.objects import Cluster, Secret, is_terminal
 from simswarm.swarm.node import Node
@@ -140,7 +141,7 @@ class TrustHistory:
         self._record_holdings(host)
 
     def on_record(self, record: TraceRecord) -> None:
-        if record.kind == "engine.container":  # A container can exit while dockerd is down.
+        if isinstance(record, ContainerChanged):  # A container can exit while dockerd is down.
             self._record_holdings(self._world.hosts[record.node])
 
     def _record_holdings(self, host: Host) -> None:

@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 from xml.etree import ElementTree
 
 from simswarm.files.problems import Place, Problem
-from simswarm.swarm.base.printable import printable
+from simswarm.printable import printable
 
 Status = Literal["passed", "failed", "warning", "notice", "undecided", "skipped"]
 _ELEMENTS = {"failed": "failure", "undecided": "error", "skipped": "skipped"}

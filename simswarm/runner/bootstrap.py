@@ -23,6 +23,7 @@ from simswarm.scenario.model import Cluster, Machine, Scenario
 from simswarm.scenario.model.cluster import ExistingResources, LongTimers
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
+from simswarm.swarm.base.trace.nodes import VolumeExisted
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.ca.bootstrap import INGRESS, PREDEFINED
 from simswarm.swarm.model.config import NodeConfig, RaftSettings
@@ -265,7 +266,7 @@ class SwarmBootstrap:
             self._send_request_to_machines((self.first,), command, request)
         for volume, nodes in existing.volumes.items():
             for node in nodes:
-                self._world.observe(node, "volume.existing", volume=volume)
+                self._world.observe(node, VolumeExisted(volume=volume))
                 if isinstance(host := self._world.hosts.get(node), Host):
                     host.engine.volumes[volume] = LocalVolume(volume, host.wall(self._world.now))
 

@@ -50,7 +50,54 @@ from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.scenario.programs.inference import InferenceResult, infer_applications
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import (
+    NodeAvailabilityChanged,
+    NodeRemoved,
+    NodeRoleChanged,
+    NodeStateChanged,
+)
+from simswarm.swarm.base.trace.consensus import RaftMembershipChanged, RaftRoleChanged
+from simswarm.swarm.base.trace.containers import ContainerChanged, ListeningChanged
+from simswarm.swarm.base.trace.faults import (
+    ConnectionsReset,
+    LinkChanged,
+    NetworkHealed,
+    NetworkPartitioned,
+    PowerSwitched,
+    ProcessBooted,
+    ProcessCrashed,
+    ProcessPaused,
+    ProcessRestarted,
+    ProcessResumed,
+    ProcessSlowed,
+    RoutesChanged,
+    SwitchCrashed,
+    SwitchRestarted,
+    TimersDelayed,
+)
+from simswarm.swarm.base.trace.nodes import (
+    CertificateExpired,
+    CertificateRenewed,
+    JoinRefused,
+    ManagerSwitched,
+    NodeFailed,
+    NodeLeft,
+    NodeLocked,
+    NodeStopping,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import (
+    ExpectationDecided,
+    InvariantFailed,
+    PatchAdvanced,
+    SwarmFormed,
+)
+from simswarm.swarm.base.trace.traffic import (
+    CallTraced,
+    ConnectionBroke,
+    RequestFailed,
+    RequestServed,
+)
 from simswarm.swarm.store import Change, Deleted
 from simswarm.worlds.world import World
 
@@ -58,12 +105,25 @@ CONDITION_PERIOD: Duration = SECOND
 """The polling interval for conditions that refer to `time` or `flows`."""
 
 
-_RELEVANT_KINDS = ("network.", "switch.", "request.", "connection.", "patch.")
-"""The kinds of trace record that trigger an evaluation of the expectations, in addition to state
-changes.
-"""
-_CONNECTIVITY_KINDS = ("network.", "switch.", "process.", "node.", "raft.role", "raft.member")
-"""The kinds of trace record that can change `ClusterView.connectivity`."""
+_NETWORK_RECORDS: frozenset[type[TraceRecord]] = frozenset(
+    {
+        *(NetworkPartitioned, LinkChanged, NetworkHealed, ConnectionsReset, RoutesChanged),
+        *(SwitchCrashed, SwitchRestarted),
+    }
+)
+_RELEVANT_RECORDS = _NETWORK_RECORDS.union(
+    (RequestFailed, RequestServed, CallTraced, ConnectionBroke, PatchAdvanced)
+)
+"""The records that trigger an evaluation of the expectations, in addition to state changes."""
+_CONNECTIVITY_RECORDS = _NETWORK_RECORDS.union(
+    (ProcessBooted, ProcessCrashed, ProcessRestarted, PowerSwitched),
+    (ProcessPaused, ProcessResumed, ProcessSlowed, TimersDelayed),
+    (NodeStateChanged, NodeAvailabilityChanged, NodeRoleChanged, NodeRemoved),
+    (NodeStopping, NodeLeft, NodeFailed, NodeLocked, JoinRefused),
+    (CertificateExpired, CertificateRenewed),
+    (ManagerSwitched, RaftRoleChanged, RaftMembershipChanged),
+)
+"""The records that can change `ClusterView.connectivity`."""
 
 
 class Observer(Protocol):
@@ -226,7 +286,7 @@ class Simulation:
         """Start the clocks, when the swarm is up and t = 0 has been marked."""
         self._up_at = self.world.origin
         leader = self.view.truth.leader
-        self.world.observe("", "swarm.up", leader=leader, term=self.view.truth.term)
+        self.world.observe("", SwarmFormed(leader=leader, term=self.view.truth.term))
 
     def move_origin(self, delay: Duration) -> None:
         """Shift t = 0 later by `delay`, so that past events get negative times.
@@ -329,17 +389,17 @@ class Simulation:
         self.view.health_checks.on_record(record)
         self._image_steps.on_record(record)
         self._lost_changes.on_record(record)
-        if record.kind == "engine.container" and record.get("action") == "start":
+        if isinstance(record, ContainerChanged) and record.action == "start":
             self.view.data.on_container_start(record)
-        elif record.kind == "engine.listen":
+        elif isinstance(record, ListeningChanged):
             self.view.data.on_listening_change(record)
-        elif record.kind.startswith(_CONNECTIVITY_KINDS):
+        elif type(record) in _CONNECTIVITY_RECORDS:
             self.view.invalidate_connectivity()
             if self._has_begun:
                 self.single_replicas.on_record(record)
         for observer in self._observers:
             observer.on_record(record)
-        if truth.revision != before or record.kind.startswith(_RELEVANT_KINDS):
+        if truth.revision != before or type(record) in _RELEVANT_RECORDS:
             self._schedule_evaluation()
 
     def _on_engine_step(self, task: str, step: str) -> None:
@@ -353,12 +413,13 @@ class Simulation:
 
     def _on_violation(self, invariant: Invariant, violation: Violation) -> None:
         self.world.observe(
-            "", "invariant", name=invariant.name, verdict="fail", message=violation.message
+            "", InvariantFailed(name=invariant.name, verdict="fail", message=violation.message)
         )
 
     def _on_verdict(self, outcome: ExpectationResult) -> None:
         self.world.observe(
-            "", "expect", name=outcome.name, verdict=outcome.verdict, message=outcome.message
+            "",
+            ExpectationDecided(name=outcome.name, verdict=outcome.verdict, message=outcome.message),
         )
 
     # ── evaluation ───────────────────────────────────────────────────────────────────────────

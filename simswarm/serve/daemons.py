@@ -22,7 +22,8 @@ from simswarm.serve.session import Session
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerChanged, HealthChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.networks import OVERLAY
 from simswarm.swarm.model.secrets_configs import build_placeholder, fingerprint
 from simswarm.swarm.model.versions import get_version_rules
@@ -348,12 +349,12 @@ class Engines:
 
     def on_record(self, record: TraceRecord) -> None:
         """Convert a trace record about a container or its health into Docker events."""
-        if record.kind not in ("engine.container", "engine.health"):
+        if not isinstance(record, ContainerChanged | HealthChanged):
             return
         host = self.hosts[record.node]
         daemon = self.state.daemons[record.node]
-        action = record.get("action", None)
-        task = record.get("task")
+        action = record.action if isinstance(record, ContainerChanged) else None
+        task = record.task
         now = self.session.world.now
         if action == "create":
             newest = next(reversed(host.engine.containers.values()))

@@ -25,9 +25,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from warnings import catch_warnings
 
+from simswarm.printable import printable
 from simswarm.quoting import format_path, quote
 from simswarm.swarm.base.errors import PrivateFileWarning, SimswarmError
-from simswarm.swarm.base.printable import printable
 from simswarm.swarm.model.strategies import StrategyFunction
 
 if TYPE_CHECKING:

@@ -38,6 +38,7 @@ from simswarm.files.problems import attribute_errors_to_call
 from simswarm.runner.interactive import NotConverged
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND, format_duration
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.model.objects import TaskState
 from simswarm.swarm.model.specs import Replicated
 from simswarm.swarm.model.strategies import StrategyFunction
@@ -168,9 +169,9 @@ class SwarmMachine(RuleBasedStateMachine):
             self.is_partitioned = True
         if "crash" not in action and "pause" not in action:
             return
-        events = [record for record in self.swarm.trace if record.kind == "event"]
+        events = [record for record in self.swarm.trace if isinstance(record, EventFired)]
         stopped = self.down if "crash" in action else self.paused
-        stopped += [name for name in events[-1].get("targets") if name not in stopped]
+        stopped += [name for name in events[-1].targets if name not in stopped]
 
     def _undo_fault(self, **action: Any) -> None:
         """End a fault after a second, because the previous rule may only just have injected it."""

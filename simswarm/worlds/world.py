@@ -17,10 +17,22 @@ from dataclasses import dataclass, field
 from itertools import combinations, product
 from typing import NamedTuple, TypeVar
 
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import (
+    Fate,
+    LinkChanged,
+    LinkKind,
+    Lose,
+    NetworkHealed,
+    NetworkPartitioned,
+    ProcessPaused,
+    ProcessResumed,
+    RoutesChanged,
+    SwitchCrashed,
+    SwitchRestarted,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.node.contacts import with_managers
@@ -30,8 +42,6 @@ from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.driver import Observer
 from simswarm.worlds.sim.fault_log import FaultLog
 from simswarm.worlds.sim.kernel import SimEnvironment
-from simswarm.worlds.sim.machine.disk import Lose
-from simswarm.worlds.sim.machine.engine import Fate
 from simswarm.worlds.sim.machine.images import ImageBehaviour, Images
 from simswarm.worlds.sim.machine.registry import Registry
 from simswarm.worlds.sim.network.faults import (
@@ -39,7 +49,6 @@ from simswarm.worlds.sim.network.faults import (
     Condition,
     FaultID,
     LinkFault,
-    LinkKind,
     NetworkFaults,
 )
 from simswarm.worlds.sim.network.kinds import get_message_tags
@@ -51,7 +60,7 @@ AnyMachine = TypeVar("AnyMachine", bound=Machine)
 
 
 class _NetworkFault(NamedTuple):
-    kind: str
+    kind: type[NetworkPartitioned | LinkChanged]
     """The kind of the record that describes the fault."""
     sides: Sequence[Sequence[str]]
     """The groups of nodes or switches between which the fault was injected."""
@@ -164,23 +173,20 @@ class World(ABC):
         """The intermediate hashes of the execution digest, taken every 256 steps."""
         return self._digest.checkpoints
 
-    def observe(self, node: str, kind: str, **fields: Field) -> None:
-        """Add a record to the trace."""
-        self._recorder.record(node, kind, tuple(fields.items()))
+    def observe(self, node: str, record: TraceRecord) -> None:
+        """Add a record to the trace, with the given node and the current time."""
+        self._recorder.record(node, record)
 
-    def _fault(self, name: str, kind: str, **fields: Field) -> None:
-        self.observe(name, kind, targets=(name,), **fields)
-
-    def _set_fault(self, name: str, kind: str, *, is_active: bool, **settings: Field) -> None:
+    def _set_fault(self, name: str, settings: TraceRecord, *, is_active: bool) -> None:
         """Record a node's new settings, which replace its previous ones of the same kind.
 
         `is_active` is False if the settings are those of a healthy node.
         """
-        self._fault(name, kind, **settings)
+        self.observe(name, settings)
         if is_active:
-            self._fault_log.begin(name, kind, settings=tuple(settings.items()))
+            self._fault_log.begin(name, type(settings), settings=settings)
         else:
-            self._fault_log.end(name, kind)
+            self._fault_log.end(name, type(settings))
 
     # ── nodes ────────────────────────────────────────────────────────────────────────────────
 
@@ -266,7 +272,7 @@ class World(ABC):
         host = self.host(name)
         if not host.up or host.paused:
             return False
-        self._set_fault(name, "process.pause", is_active=True)
+        self._set_fault(name, ProcessPaused(targets=(name,)), is_active=True)
         host.pause()
         return True
 
@@ -275,8 +281,8 @@ class World(ABC):
         host = self.host(name)
         if not host.paused:
             return False
-        self._fault(name, "process.resume")
-        self._fault_log.end(name, "process.pause")
+        self.observe(name, ProcessResumed(targets=(name,)))
+        self._fault_log.end(name, ProcessPaused)
         host.resume()
         return True
 
@@ -336,11 +342,12 @@ class World(ABC):
         """Power a switch or a rack's switch on or off, unless it is already in that state."""
         if is_on == (switch in self.switched_off):
             self._faults.set_power(switch, is_on=is_on)
-            self.observe("", "switch.restart" if is_on else "switch.crash", targets=(switch,))
             if is_on:
-                self._fault_log.end("", "switch.crash", subject=switch)
+                self.observe("", SwitchRestarted(targets=(switch,)))
+                self._fault_log.end("", SwitchCrashed, subject=switch)
             else:
-                self._fault_log.begin("", "switch.crash", subject=switch)
+                self.observe("", SwitchCrashed(targets=(switch,)))
+                self._fault_log.begin("", SwitchCrashed, subject=switch)
 
     def observe_routes(self) -> None:
         """Add a trace record if the topology has split into different disconnected node groups."""
@@ -348,7 +355,7 @@ class World(ABC):
         groups = tuple(map(",".join, islands)) if len(islands) > 1 else ()
         if groups != self._islands:
             self._islands = groups
-            self.observe("", "network.routes", groups=groups)
+            self.observe("", RoutesChanged(groups=groups))
 
     def partition(
         self, groups: Sequence[Sequence[str]], only: tuple[LinkKind, ...] = LINK_KINDS
@@ -364,10 +371,10 @@ class World(ABC):
         """
         names = self._flatten_and_validate_names(*groups)
         fault = self._faults.partition(groups, only)
-        group_labels = tuple(",".join(group) for group in groups)
-        fields: dict[str, Field] = {"targets": names, "groups": group_labels, "fault": fault}
-        self.observe("", "network.partition", **fields, **_build_link_kind_fields(only))
-        self._begin_network_fault(fault, _NetworkFault("network.partition", groups))
+        labels = tuple(",".join(group) for group in groups)
+        kinds = _omit_if_all(only)
+        self.observe("", NetworkPartitioned(targets=names, groups=labels, fault=fault, only=kinds))
+        self._begin_network_fault(fault, _NetworkFault(NetworkPartitioned, groups))
         return fault
 
     def set_link(
@@ -394,21 +401,25 @@ class World(ABC):
         fault = self._faults.shape(from_, to, link, oneway=oneway, only=only)
         self.observe(
             "",
-            "network.link",
-            targets=to,
-            sources=from_,
-            fault=fault,
-            oneway=oneway,
-            latency=link.latency,
-            jitter=link.jitter,
-            loss=link.loss,
-            duplicate=link.duplicate,
-            reorder=link.reorder,
-            bandwidth=link.bandwidth,
-            **_build_optional_fault_fields(link),
-            **_build_link_kind_fields(only),
+            LinkChanged(
+                targets=to,
+                sources=from_,
+                fault=fault,
+                oneway=oneway,
+                latency=link.latency,
+                jitter=link.jitter,
+                loss=link.loss,
+                duplicate=link.duplicate,
+                reorder=link.reorder,
+                bandwidth=link.bandwidth,
+                burst=link.burst or None,
+                hold=link.hold or None,
+                mtu=link.mtu or None,
+                drop=link.drop or None,
+                only=_omit_if_all(only),
+            ),
         )
-        self._begin_network_fault(fault, _NetworkFault("network.link", (from_, to)))
+        self._begin_network_fault(fault, _NetworkFault(LinkChanged, (from_, to)))
         return fault
 
     def _begin_network_fault(self, id: FaultID, fault: _NetworkFault) -> None:
@@ -416,9 +427,9 @@ class World(ABC):
             self._network_faults[id] = fault
             self._fault_log.begin("", fault.kind, subject=id)
 
-    def _record_heal(self, **fields: Field) -> None:
+    def _record_heal(self, heal: NetworkHealed) -> None:
         """Record a heal, and the end of each network fault that no longer affects any link."""
-        self.observe("", "network.heal", **fields)
+        self.observe("", heal)
         for id, fault in list(self._network_faults.items()):
             if not self._affects_any_link(id, fault):
                 del self._network_faults[id]
@@ -438,25 +449,25 @@ class World(ABC):
         """Heal one network fault, or all if `fault` is None. Return False if it isn't active."""
         if fault is None:
             self._faults.heal_all()
-            self._record_heal(targets=tuple(self.hosts), fault=None)
+            self._record_heal(NetworkHealed(targets=tuple(self.hosts), fault=None))
             return True
         ended = self._faults.heal(fault)
         if ended:
-            self._record_heal(targets=(), fault=fault)
+            self._record_heal(NetworkHealed(targets=(), fault=fault))
         return ended
 
     def heal_nodes(self, names: Sequence[str]) -> None:
         """Heal all network faults on the links to and from these nodes."""
         targets = self._flatten_and_validate_names(names)
         self._faults.heal_nodes(names)
-        self._record_heal(targets=targets, fault=None)
+        self._record_heal(NetworkHealed(targets=targets, fault=None))
 
     def heal_groups(self, groups: Sequence[Sequence[str]]) -> None:
         """Heal all network faults between nodes of different groups."""
         targets = self._flatten_and_validate_names(*groups)
         self._faults.heal_groups(groups)
         group_labels = tuple(",".join(group) for group in groups)
-        self._record_heal(targets=targets, fault=None, groups=group_labels)
+        self._record_heal(NetworkHealed(targets=targets, fault=None, groups=group_labels))
 
     @property
     def has_network_faults(self) -> bool:
@@ -512,20 +523,8 @@ def _as_name_tuple(names: str | Sequence[str]) -> tuple[str, ...]:
     return (names,) if isinstance(names, str) else tuple(names)
 
 
-def _build_link_kind_fields(kinds: tuple[str, ...]) -> dict[str, Field]:
-    """Return the trace field `only`, or no field if the fault affects all kinds of links."""
-    return {} if kinds == LINK_KINDS else {"only": kinds}
-
-
-def _build_optional_fault_fields(link: LinkFault) -> dict[str, Field]:
-    """Return the trace fields for the rarely used link fault options that are set."""
-    optional: dict[str, Field] = {
-        "burst": link.burst,
-        "hold": link.hold,
-        "mtu": link.mtu,
-        "drop": link.drop,
-    }
-    return {name: value for name, value in optional.items() if value}
+def _omit_if_all(kinds: tuple[LinkKind, ...]) -> tuple[LinkKind, ...] | None:
+    return None if kinds == LINK_KINDS else kinds
 
 
 def _validate_link_fault(link: LinkFault) -> None:

@@ -16,11 +16,12 @@ from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
 from simswarm.live.hosts.start import start_hosts
 from simswarm.swarm.base.time import MILLISECOND, SECOND
+from simswarm.swarm.base.trace.faults import LinkKind
 from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.guest.boot import DISK
 from simswarm.worlds.live.guest.lan import ROUND_TRIPS, lan_address, wrap_in_lan_namespace
 from simswarm.worlds.sim.distributions import MILLION
-from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
+from simswarm.worlds.sim.network.faults import LinkFault
 
 pytestmark = [pytest.mark.live, pytest.mark.slow]
 LATENCY = 30 * MILLISECOND

@@ -16,7 +16,9 @@ from simswarm.live.supervisor.world import LiveWorld
 from simswarm.swarm.base.effects import WriteMode
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded
 from simswarm.swarm.model.objects import Node, Service
 from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
 from simswarm.swarm.raft import Role
@@ -139,8 +141,8 @@ def test_records_of_several_nodes_are_merged_by_time(world: LiveWorld) -> None:
 def test_a_command_ends_at_the_observed_time_and_a_fault_at_the_machines(world: LiveWorld) -> None:
     sink = Sink(world)
     world.mark_origin()
-    world.observe("m1", "process.crash")
-    world.observe("m1", "call")
+    world.observe("m1", ProcessCrashed())
+    world.observe("m1", CallEnded())
     world.env.run(until=world.now + 60 * SECOND)
     (ended, _, first), (crashed, _, second) = sink.log
     assert (first, second) == ("call", "process.crash")

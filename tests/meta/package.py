@@ -11,6 +11,7 @@ PUBLIC_MODULES = (
     "simswarm.gossip",
     "simswarm.lab",
     "simswarm.raft",
+    "simswarm.records",
     "simswarm.store",
     "simswarm.testing",
 )

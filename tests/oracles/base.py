@@ -14,7 +14,7 @@ from simswarm.runner.state.quirks import Quirk
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.store import Change
 from simswarm.worlds.sim.traffic.servers import Servers
 from simswarm.worlds.sim.world import SimulatedWorld
@@ -51,8 +51,8 @@ class OutcomeCheck(Invariant):
 
     rule: ClassVar[str]
     """The check's name, as shown in results."""
-    record_kinds: ClassVar[tuple[str, ...]] = ()
-    """Prefixes of the trace record kinds that are passed to `on_record`."""
+    record_kinds: ClassVar[tuple[type[TraceRecord], ...]] = ()
+    """The classes of the trace records that are passed to `on_record`."""
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(self.rule, run.clock)

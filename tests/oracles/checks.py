@@ -16,7 +16,7 @@ from simswarm.runner.events.timeline import Timeline
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.scenario.model import Scenario, actions
 from simswarm.swarm.base.time import SECOND, Instant, format_duration
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raft import RaftMessage
 from simswarm.swarm.store import Change
 from simswarm.swarm.wire.dispatcher import Heartbeat, UpdateTaskStatus
@@ -101,7 +101,7 @@ class OutcomeChecks:
         """The reason why the final state was not evaluated, or "" if it was."""
         self.settling_began: Instant | None = None
         """The end of the scenario itself, in nanoseconds since t = 0."""
-        self._subscribers: dict[str, list[OutcomeCheck]] = {}
+        self._subscribers: dict[type[TraceRecord], list[OutcomeCheck]] = {}
         """Trace record kind → the checks that subscribe to it."""
 
     @property
@@ -118,10 +118,10 @@ class OutcomeChecks:
 
     def on_record(self, record: TraceRecord) -> None:
         """Forward a trace record to the checks that subscribe to its kind."""
-        kind = record.kind
+        kind = type(record)
         if kind not in self._subscribers:
             self._subscribers[kind] = [
-                check for check in self.invariants if kind.startswith(check.record_kinds)
+                check for check in self.invariants if issubclass(kind, check.record_kinds)
             ]
         for check in self._subscribers[kind]:
             call_handler(check, check.on_record, record)

@@ -23,7 +23,45 @@ from simswarm.scenario.model import Cluster
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.swarm.base.effects import Deliver, Effect, Input
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.consensus import (
+    NewClusterForced,
+    RaftMembershipChanged,
+    RaftReconnected,
+    RaftRoleChanged,
+)
+from simswarm.swarm.base.trace.faults import (
+    BackupRestored,
+    BackupTaken,
+    ClockChanged,
+    ConnectionsReset,
+    DiskChanged,
+    LinkChanged,
+    NetworkHealed,
+    NetworkPartitioned,
+    PowerSwitched,
+    ProcessBooted,
+    ProcessCrashed,
+    ProcessPaused,
+    ProcessRestarted,
+    ProcessResumed,
+    ProcessSlowed,
+    RoutesChanged,
+    SwitchCrashed,
+    SwitchRestarted,
+    TimersDelayed,
+)
+from simswarm.swarm.base.trace.nodes import (
+    CertificateExpired,
+    ManagerSwitched,
+    NodeFailed,
+    NodeLeft,
+    NodeLocked,
+    NodeStopping,
+    SessionChanged,
+    TasksNotStored,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.model.defaults import SEND_TIMEOUT
 from simswarm.swarm.node import Node
 from simswarm.swarm.wire import codec
@@ -35,10 +73,18 @@ from simswarm.worlds.sim.world import SimulatedWorld
 
 SWARM = ""
 """A sentinel used in place of a node name for faults that affect the whole swarm."""
+NETWORK_KINDS = (
+    *(NetworkPartitioned, LinkChanged, NetworkHealed, ConnectionsReset, RoutesChanged),
+    *(SwitchCrashed, SwitchRestarted),
+)
+PROCESS_KINDS = (
+    *(ProcessBooted, ProcessCrashed, ProcessRestarted, PowerSwitched),
+    *(ProcessPaused, ProcessResumed, ProcessSlowed, TimersDelayed),
+)
+_MACHINE_KINDS = (*PROCESS_KINDS, DiskChanged, BackupTaken, BackupRestored, ClockChanged)
 _LEAVING_ACTIONS = filter_action_keys(lambda action: "departures" in action.involves)
 (_HEARTBEAT_REPLY,) = codec.tags(HeartbeatReply)
 _LEAVING_COMMANDS = ("swarm leave", "--force-new-cluster")
-_DISK_FAULTS = ("slow", "full", "error", "failing")
 _UNSTORED = "unstored tasks"
 """The aftermath of a full disk: the node has tasks whose status it doesn't report."""
 
@@ -143,94 +189,94 @@ class Disturbances:
 
     def on_record(self, record: TraceRecord) -> None:
         """Track faults, elections and dispatcher sessions."""
-        kind, node = record.kind, record.node
-        if kind.startswith(("network.", "switch.")):
-            self._on_network_record(record)
-        elif kind.startswith(("process.", "disk.", "clock.")):
-            self._on_machine_record(record)
-        elif kind == "agent.session":
-            self._sessions.pop(node, None)
-            if record.get("to") == "open":
-                self._sessions[node] = self._now(), 0
-        elif kind == "raft.role":
-            self._elected_at = self._now()
-            self._managers.add(node)
-        elif kind in ("raft.member", "node.manager"):
-            self._record_disturbance(SWARM)
-        elif kind == "raft.reconnected":
-            self.reconnected_at = self._now()
-            self._record_disturbance(SWARM)
-        elif kind in ("node.left", "node.stopping", "node.failed", "node.locked"):
-            self._record_disturbance(node)
-        elif kind == "worker.unstored":
-            self._set_fault_active(node, _UNSTORED, is_on=True)
-        elif kind == "node.certificate":  # it has expired
-            self._set_fault_active(node, "certificate", is_on=True)
-        elif kind == FORCED_NEW_CLUSTER:
-            self.is_forced_cluster = True
-            self._ended[SWARM] = NEVER
+        node = record.node
+        match record:
+            case _ if isinstance(record, NETWORK_KINDS):
+                self._on_network_record(record)
+            case _ if isinstance(record, _MACHINE_KINDS):
+                self._on_machine_record(record)
+            case SessionChanged():
+                self._sessions.pop(node, None)
+                if record.to == "open":
+                    self._sessions[node] = self._now(), 0
+            case RaftRoleChanged():
+                self._elected_at = self._now()
+                self._managers.add(node)
+            case RaftMembershipChanged() | ManagerSwitched():
+                self._record_disturbance(SWARM)
+            case RaftReconnected():
+                self.reconnected_at = self._now()
+                self._record_disturbance(SWARM)
+            case NodeLeft() | NodeStopping() | NodeFailed() | NodeLocked():
+                self._record_disturbance(node)
+            case TasksNotStored():
+                self._set_fault_active(node, _UNSTORED, is_on=True)
+            case CertificateExpired():
+                self._set_fault_active(node, "certificate", is_on=True)
+            case NewClusterForced():
+                self.is_forced_cluster = True
+                self._ended[SWARM] = NEVER
 
     # ── faults ───────────────────────────────────────────────────────────────────────────────
 
     def _on_network_record(self, record: TraceRecord) -> None:
-        fault = record.get("fault", None)
-        match record.kind:
-            case "network.partition" | "network.link" if "raft" not in record.get("only", ["raft"]):
+        match record:
+            case NetworkPartitioned(only=only) | LinkChanged(only=only) if (
+                only is not None and "raft" not in only
+            ):
                 return  # it affects only gossip or the traffic of containers
-            case "network.partition" | "network.link":
+            case NetworkPartitioned(fault=fault):
+                self._set_fault_active(SWARM, fault, is_on=True)
+            case LinkChanged(fault=fault):
                 # on a slow link, one of Raft's calls may hold up the next until it times out
-                is_slow = any(record.get(name, 0) for name in ("latency", "jitter", "bandwidth"))
-                self._set_fault_active(
-                    SWARM, fault, is_on=True, delay=SEND_TIMEOUT if is_slow else 0
-                )
-                if record.get("drop", None):
+                delay = SEND_TIMEOUT if record.latency or record.jitter or record.bandwidth else 0
+                self._set_fault_active(SWARM, fault, is_on=True, delay=delay)
+                if record.drop:
                     self._dropping.add(fault)
-            case "network.heal" if fault is not None:
-                self._set_fault_active(SWARM, fault, is_on=False)
+            case NetworkHealed() if record.fault is not None:
+                self._set_fault_active(SWARM, record.fault, is_on=False)
                 return
-            case "network.heal" if not record.get("groups"):
-                if len(record.get("targets")) == len(self._world.hosts):
+            case NetworkHealed() if not record.groups:
+                if len(record.targets) == len(self._world.hosts):
                     for _, healed in [key for key in self._faults if key[0] == SWARM]:
                         if not isinstance(healed, tuple):
                             self._set_fault_active(SWARM, healed, is_on=False)
-            case "switch.crash" | "switch.restart":
+            case SwitchCrashed() | SwitchRestarted():
                 self._set_fault_active(
-                    SWARM, record.get("targets"), is_on=record.kind == "switch.crash"
+                    SWARM, record.targets, is_on=isinstance(record, SwitchCrashed)
                 )
         self._record_disturbance(SWARM)
 
     def _on_machine_record(self, record: TraceRecord) -> None:
         node = record.node
-        match record.kind:
-            case "process.pause" | "process.resume":
-                self._set_fault_active(node, "pause", is_on=record.kind == "process.pause")
-            case "process.crash":
+        match record:
+            case ProcessPaused() | ProcessResumed():
+                self._set_fault_active(node, "pause", is_on=isinstance(record, ProcessPaused))
+            case ProcessCrashed():
                 self._set_fault_active(node, "pause", is_on=False)
-                if record.get("containers") is not None:
+                if record.containers != "die":
                     self._survivors.add(node)
-            case "process.restart" if node in self._survivors:
+            case ProcessRestarted() if node in self._survivors:
                 # the engine may first stop these containers, and responds only afterwards
                 self._survivors.remove(node)
                 self._ended[node] = max(self._ended.get(node, 0), self._now() + RESTORE_GRACE)
-            case "process.slow":
-                delay = record.get("service_time") or 0
+            case ProcessSlowed():
+                delay = record.service_time
                 self._set_fault_active(node, "slow", is_on=delay > 0, delay=delay)
-            case "process.late" if record.get("lateness"):
+            case TimersDelayed() if record.lateness:
                 self._set_fault_active(
                     node, "late", is_on=True
                 )  # permanent: the delay is unbounded
-            case "disk.fault" if record.get("slower"):
+            case DiskChanged() if record.slower:
                 self._set_fault_active(node, "late", is_on=True)  # likewise for a write in progress
-            case "disk.fault" if not record.get("corrupt"):
-                is_on = any(map(record.get, _DISK_FAULTS))
-                self._set_fault_active(
-                    node, "disk", is_on=is_on, delay=2 * (record.get("slow") or 0)
-                )
-            case "clock.fault":
-                moved = (record.get("skew") or 0) + (record.get("jump") or 0)
+            case DiskChanged() if not record.corrupt:
+                is_on = any((record.slow, record.full, record.error, record.failing))
+                self._set_fault_active(node, "disk", is_on=is_on, delay=2 * (record.slow or 0))
+            case ClockChanged():
+                moved = record.skew + record.jump
                 skew = self._skews[node] = self._skews.get(node, 0) + moved
                 self._set_fault_active(node, "skew", is_on=skew != 0)
-                if (drift := record.get("drift")) is not None:
+                if (drift := record.drift) is not None:
                     self._set_fault_active(node, "drift", is_on=drift != 0)
         self._record_disturbance(node)
 
@@ -269,10 +315,10 @@ def _has_low_latency(cluster: Cluster) -> bool:
     )
 
 
-def find_leaving_nodes(record: TraceRecord, all_nodes: Sequence[str]) -> Sequence[str]:
+def find_leaving_nodes(record: EventFired, all_nodes: Sequence[str]) -> Sequence[str]:
     """Return the nodes that may leave the swarm as a result of a scenario event."""
-    action, text = record.get("action"), record.get("text") or ""
+    action, text = record.action, record.text
     is_command = action == "docker" and any(words in text for words in _LEAVING_COMMANDS)
     if action in _LEAVING_ACTIONS or is_command:
-        return record.get("targets") or all_nodes
+        return record.targets or all_nodes
     return ()

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord, create_trace_record
+from simswarm.swarm.base.trace.record import TraceRecord
+from tests.records import make_record
 
 FLOW = {"flow": "web", "service": "web"}
 """The fields that identify the traffic flow in a record about requests."""
@@ -11,7 +12,7 @@ FLOW = {"flow": "web", "service": "web"}
 
 def record(t: float, node: str, kind: str, **fields) -> TraceRecord:
     """Return a record at `t` seconds."""
-    return create_trace_record(round(t * SECOND), node, kind, tuple(fields.items()))
+    return make_record(round(t * SECOND), node, kind, tuple(fields.items()))
 
 
 def manager_record(t: float, kind: str, **fields) -> TraceRecord:

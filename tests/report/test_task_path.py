@@ -13,7 +13,7 @@ from simswarm.report.task_path import COMPONENTS, TaskPaths, explain_task_path
 from simswarm.report.viewer import path_data
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import create_trace_record
+from tests.records import make_record
 
 SCENARIO = """\
 simswarm: 1
@@ -172,7 +172,7 @@ def test_steps_that_a_trace_lacks_are_marked_and_not_invented(run):
 def test_an_http_request_is_shown_unless_another_could_be_the_cause(run, count, is_shown):
     records = [record for record in run.trace if record.kind != "call" and record.t_ns < 2 * SECOND]
     fields = (("method", "POST /v1.41/services/create"), ("duration", 1.5))
-    records += [create_trace_record(2 * SECOND, "m2", "call", fields)] * count
+    records += [make_record(2 * SECOND, "m2", "call", fields)] * count
     text = describe(TaskPaths(records).find("web.1"), "API")
     assert ("`POST /v1.41/services/create`, forwarded by m2" in text) == is_shown
 

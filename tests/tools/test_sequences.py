@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.swarm.base.trace import TraceRecord
+from tests.records import make_record
 from tools import sequences
 from tools.sequences import Step, extract_facts, is_reproduced
 
 
 def record(seconds, node, kind, **fields):
-    return TraceRecord(seconds * 10**9, node, kind, tuple(fields), tuple(fields.values()))
+    return make_record(seconds * 10**9, node, kind, fields)
 
 
 def change_state(seconds, subject, old, new):

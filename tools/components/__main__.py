@@ -17,9 +17,9 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, TextIO
 
+from simswarm.printable import printable
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.json_types import JsonMapping
-from simswarm.swarm.base.printable import printable
 from simswarm.swarm.manager.orchestrator.enforcers import ConstraintEnforcer
 from simswarm.swarm.manager.orchestrator.global_services import GlobalOrchestrator
 from simswarm.swarm.manager.orchestrator.jobs import JobsOrchestrator

@@ -10,6 +10,10 @@ from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_data
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace.committed import NodeStateChanged
+from simswarm.swarm.base.trace.containers import ContainerChanged, HealthChanged, ListeningChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.gossip import ServiceRecordChanged
 from simswarm.worlds.sim.traffic import requests as simulated
 from simswarm.worlds.sim.world import as_simulated
 from tools.mesh import cases
@@ -84,7 +88,7 @@ def _run(case: Case, seed: int, flows: tuple[Flow, ...]) -> Run:
     old = [(node, found) for node, host in hosts for found in host.engine.containers.values()]
     runner.play()
     origin, trace = runner.world.origin, runner.finish().trace
-    tasks = {r.get("address"): r.get("task") for r in trace.records("overlay.record")}
+    tasks = {r.address: r.task for r in trace if isinstance(r, ServiceRecordChanged)}
     requests = (
         Request(
             flow,
@@ -110,22 +114,22 @@ def _run(case: Case, seed: int, flows: tuple[Flow, ...]) -> Run:
 
 def _list_events(case: Case, trace: Trace) -> Iterator[Event]:
     crashed = []
-    for record in trace.records():
-        at, task, node = record.t - BEGIN, record.get("task", ""), record.node
-        match record.kind, record.get("action", ""):
-            case "engine.container", "start":
+    for record in trace:
+        at, node = record.t - BEGIN, record.node
+        match record:
+            case ContainerChanged(action="start", task=task):
                 crashed += [task] if node == CRASHED else []
                 yield Event(at, task, "start", node)
-            case "engine.container", "die" if case.action != "crash":
-                yield Event(at, task, "exit", node)
-            case "engine.listen", _ if record.get("listening"):
-                yield Event(at, task, "listen", node)
-            case "engine.health", _ if record.get("healthy"):
-                yield Event(at, task, "healthy", node)
+            case ContainerChanged(action="die") if case.action != "crash":
+                yield Event(at, record.task, "exit", node)
+            case ListeningChanged(listening=True):
+                yield Event(at, record.task, "listen", node)
+            case HealthChanged(healthy=True):
+                yield Event(at, record.task, "healthy", node)
             # The recorded service wasn't part of a stack, so it had no default network.
-            case "overlay.record", action if node in ENTRIES and record.get("network") == "ingress":
-                yield Event(at, task, _TABLE_CHANGES[action], node)
-            case "process.crash", _:
+            case ServiceRecordChanged(network="ingress") if node in ENTRIES:
+                yield Event(at, record.task, _TABLE_CHANGES[record.action], node)
+            case ProcessCrashed():
                 yield from (Event(at, task, "crash", node) for task in crashed)
-            case "node.state", _ if record.get("to") == "down" and at > 0:
+            case NodeStateChanged(to="down") if at > 0:
                 yield from (Event(at, task, "node down", CRASHED) for task in crashed)

@@ -11,6 +11,7 @@ from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_data
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace.containers import ContainerChanged
 from simswarm.worlds.sim.traffic import requests as simulated
 from simswarm.worlds.sim.world import as_simulated
 from tools.servers.cases import (
@@ -82,13 +83,11 @@ def simulate(case: Case, seed: int) -> Run:
         for outcome in sorted(outcomes, key=lambda outcome: outcome.sent)
         if (runner.end - outcome.sent + origin) / SECOND > case.timeout
     )
-    records = [record for record in trace.records("engine.container") if record.t_ns >= 0]
-    times = {
-        (record.get("service"), record.get("action")): record.t for record in reversed(records)
-    }
-    exit_code = next(
-        (record.get("exit_code") for record in records if record.get("action") == "die"), None
-    )
+    records = [
+        record for record in trace if isinstance(record, ContainerChanged) and record.t_ns >= 0
+    ]
+    times = {(record.service, record.action): record.t for record in reversed(records)}
+    exit_code = next((record.exit_code for record in records if record.action == "die"), None)
     match case:
         case Cut():
             return Run(requests, {"cut": BEGIN, "healed": BEGIN + case.seconds})

@@ -26,7 +26,8 @@ import msgspec
 from simswarm.swarm.base.effects import Deliver, Effect, Input, Reply, Send, Write, Written
 from simswarm.swarm.base.errors import RemoteProtocolError, Unsupported
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.consensus import NewClusterForced
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.raft import (
@@ -231,7 +232,7 @@ class FormalTrace:
 
     def on_record(self, record: TraceRecord) -> None:
         """Raise `Unsupported` on `--force-new-cluster`, which the specification doesn't model."""
-        if record.kind == FORCED_NEW_CLUSTER:
+        if isinstance(record, NewClusterForced):
             raise Unsupported(
                 f"{record.node} ran --force-new-cluster, which the TLA+ specification doesn't model"
             )

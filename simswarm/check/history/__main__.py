@@ -18,9 +18,9 @@ from simswarm.check.history.model import Register
 from simswarm.check.history.picture import format_failure, format_value
 from simswarm.check.history.reading import Line, read
 from simswarm.files.userfiles import open_file, read_lines
+from simswarm.printable import printable
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.json_types import JsonValue
-from simswarm.swarm.base.printable import printable
 
 EXIT_CODES = {"linearizable": 0, "not linearizable": 1, "unknown": 3}
 USAGE = 2

@@ -27,6 +27,7 @@ from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.hunt.register_commands import Command
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.trace.scenario import ClientAnswered
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.world import SimulatedWorld
 
@@ -193,10 +194,11 @@ class Client:
         if clients.world.level == "full":
             clients.world.observe(
                 self._target,
-                "client.answer",
-                client=self.name,
-                request=f"{command.op} {command.key} {command.input or ''}".rstrip(" ."),
-                output=repr(response.output),
+                ClientAnswered(
+                    client=self.name,
+                    request=f"{command.op} {command.key} {command.input or ''}".rstrip(" ."),
+                    output=repr(response.output),
+                ),
             )
         clients.check(command, response, self._required, is_committed=self._is_required_committed)
         clients.record_completed(command, response)

@@ -57,7 +57,7 @@ from simswarm.hunt.raft.replays import MessageReplayer
 from simswarm.swarm.base.effects import Effect, Halt, Input, Written
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raftmember.consensus import REMOVED
 from simswarm.worlds.sim.distributions import Uniform
 from simswarm.worlds.sim.driver import Host

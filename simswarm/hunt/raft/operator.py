@@ -49,6 +49,7 @@ from simswarm.hunt.raft.plan import (
 )
 from simswarm.hunt.register_commands import Command
 from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.trace.scenario import OperatorRequested
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, MemberChange, Transition
@@ -151,7 +152,7 @@ class Operator:
 
     def _record_request(self, name: str, text: str) -> None:
         self.sent.append(SentRequest(self._world.now, name, text))
-        self._world.observe(name, "operator.request", request=text)
+        self._world.observe(name, OperatorRequested(request=text))
 
     def _track_last_command(self, request: Request) -> None:
         """Count `request` as effective once a member has carried out the latest command."""

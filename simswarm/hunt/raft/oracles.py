@@ -78,7 +78,8 @@ from simswarm.swarm.base.effects import (
     Written,
 )
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raft import Entry, EntryKind, RequestVote, RequestVoteReply, Role, reads
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.messages import NO_LEADER, AppendEntriesReply, HardState
@@ -243,7 +244,7 @@ class Oracles:
 
     def on_record(self, record: TraceRecord) -> None:
         """Increment the election counter if the trace record reports a new leader."""
-        if record.kind == "raft.role" and record.get("role") == "leader":
+        if isinstance(record, RaftRoleChanged) and record.role == "leader":
             self.counters["elections"] += 1
 
     def on_crash(self, host: Host) -> None:

@@ -27,7 +27,8 @@ from simswarm.hunt.raft.violations import Checks
 from simswarm.hunt.raft.watchdog import CHECK_EVERY, StepAndEventLimit
 from simswarm.hunt.register_commands import Command, decode_command, execute
 from simswarm.swarm.base.effects import Effect, Input
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raft import Entry, EntryKind
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, Transition, decode_change
 from simswarm.swarm.raft.messages import Membership
@@ -208,7 +209,7 @@ class MembershipTracker:
 
     def on_record(self, record: TraceRecord) -> None:
         """Increment the election counter if the trace record reports a new leader."""
-        if record.kind == "raft.role" and ("role", "leader") in record.fields:
+        if isinstance(record, RaftRoleChanged) and record.role == "leader":
             self.counters["elections"] += 1
 
     def on_crash(self, host: Host) -> None:

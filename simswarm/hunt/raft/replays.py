@@ -20,6 +20,7 @@ from simswarm.hunt.raft.plan import ANY, Replay
 from simswarm.swarm.base.effects import Deliver, Effect, Identity, Input, Send, Written
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.trace.messages import FrameDelivered
 from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.kinds import get_message_tags
@@ -103,7 +104,7 @@ class MessageReplayer:
                 copy.fault, copy.source, target.name, self._world.now
             )
         if (tap := self._world.message_tap) is not None:
-            tap.record("net.delivered", copy.source, target.name, copy.send.frame)
+            tap.record(FrameDelivered, copy.source, target.name, copy.send.frame)
         target.deliver_input(Deliver(copy.source, Identity(copy.source), copy.send.frame))
 
     def _is_link_blocked(self, copy: _CopiedMessage) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.swarm.base.effects import Effect, Input
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raft import Raft
 from simswarm.worlds.sim.driver import Host
 

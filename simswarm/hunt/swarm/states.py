@@ -9,45 +9,51 @@ The coverage goals of managers-only hunts are in `raft/states.py`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
-from typing import NamedTuple
+from collections.abc import Iterable
+from typing import Literal, TypeAlias, get_args
 
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import NodeStateChanged
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.gossip import MemberStateChanged
+from simswarm.swarm.base.trace.nodes import SessionChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 
-
-class RecordPattern(NamedTuple):
-    """A pattern that matches the trace records showing that a coverage goal was reached."""
-
-    kind: str
-    fields: Mapping[str, object] = {}
-    """The field values that a matching record must have."""
-
-
-FAULT_PATTERNS = {
-    "leader changed": RecordPattern("raft.role", {"role": "leader"}),
-    "node went down": RecordPattern("node.state", {"to": "down"}),
-    "node came back": RecordPattern("node.state", {"from": "down", "to": "ready"}),
-    "session closed": RecordPattern("agent.session", {"to": "closed"}),
-    "member suspected": RecordPattern("gossip.member", {"to": "suspect"}),
-    "suspicion refuted": RecordPattern("gossip.member", {"from": "suspect", "to": "alive"}),
-    "member declared dead": RecordPattern("gossip.member", {"to": "dead"}),
-    "dead member returned": RecordPattern("gossip.member", {"from": "dead", "to": "alive"}),
-}
+FaultState: TypeAlias = Literal[
+    "leader changed",
+    "node went down",
+    "node came back",
+    "session closed",
+    "member suspected",
+    "suspicion refuted",
+    "member declared dead",
+    "dead member returned",
+]
 """States that random faults can cause in any scenario."""
-FAULT_STATES = tuple(FAULT_PATTERNS)
+FAULT_STATES: tuple[FaultState, ...] = get_args(FaultState)
 
 
-def find_reached_states(
-    trace: Iterable[TraceRecord], goals: Mapping[str, RecordPattern] = FAULT_PATTERNS
-) -> list[str]:
+def find_reached_states(trace: Iterable[TraceRecord]) -> list[str]:
     """Return the coverage goals that a run reached, ignoring the swarm's initial formation."""
-    patterns: dict[str, list[tuple[str, RecordPattern]]] = {}
-    for state, pattern in goals.items():
-        patterns.setdefault(pattern.kind, []).append((state, pattern))
-    reached_states = set()
-    for record in trace:
-        for state, pattern in patterns.get(record.kind, ()):
-            fields = pattern.fields.items()
-            if record.t_ns > 0 and all(record.get(name) == value for name, value in fields):
-                reached_states.add(state)
-    return [state for state in goals if state in reached_states]
+    reached = {_identify_state(record) for record in trace if record.t_ns > 0}
+    return [state for state in FAULT_STATES if state in reached]
+
+
+def _identify_state(record: TraceRecord) -> FaultState | None:
+    match record:
+        case RaftRoleChanged(role="leader"):
+            return "leader changed"
+        case NodeStateChanged(to="down"):
+            return "node went down"
+        case NodeStateChanged(previous="down", to="ready"):
+            return "node came back"
+        case SessionChanged(to="closed"):
+            return "session closed"
+        case MemberStateChanged(to="suspect"):
+            return "member suspected"
+        case MemberStateChanged(previous="suspect", to="alive"):
+            return "suspicion refuted"
+        case MemberStateChanged(to="dead"):
+            return "member declared dead"
+        case MemberStateChanged(previous="dead", to="alive"):
+            return "dead member returned"
+    return None

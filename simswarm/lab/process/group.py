@@ -26,7 +26,8 @@ from simswarm.lab.process.shared_state import (
 from simswarm.lab.vocabulary import Setup
 from simswarm.swarm.base.effects import Channel, Effect, Input, PeerLost
 from simswarm.swarm.base.time import Now
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import ConnectionsReset
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.world import SimulatedWorld
 
@@ -155,8 +156,8 @@ class MachineGroup:
 
     def on_record(self, record: TraceRecord) -> None:
         """Break the affected TCP connections if a trace record reports a connection reset."""
-        if record.kind == "network.reset":
-            first_name, second_name = record.get("targets")
+        if isinstance(record, ConnectionsReset):
+            first_name, second_name = record.targets
             for name, peer in ((first_name, second_name), (second_name, first_name)):
                 if name in self._running:
                     self._running[name].network.break_connections(peer)

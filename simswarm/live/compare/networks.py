@@ -10,7 +10,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from simswarm.report.facts.knowledge import Periods, TaskListings
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.gossip import MemberStateChanged, ServiceRecordChanged
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.traffic import RequestFailed
 from simswarm.swarm.node.networks import INGRESS
 
 BY_LABEL = "*"
@@ -66,16 +69,16 @@ def extract_network_observations(
     for record in records:
         t = record.t
         host = record.node
-        match record.kind:
-            case "overlay.record":
-                had_address.add((host, record.get("service")))
-            case "request.failed" if (host, record.get("service")) in had_address:
-                failed.setdefault(record.get("service"), []).append(t - record.get("duration"))
-            case "process.crash":
+        match record:
+            case ServiceRecordChanged():
+                had_address.add((host, record.service))
+            case RequestFailed() if (host, record.service) in had_address:
+                failed.setdefault(record.service, []).append(t - record.duration)
+            case ProcessCrashed():
                 had_address = {pair for pair in sorted(had_address) if pair[0] != host}
-            case "gossip.member":
-                absent = found.absent.setdefault((host, record.get("subject")), Periods())
-                absent.set(t, record.get("to") in ("dead", "left"))
+            case MemberStateChanged():
+                absent = found.absent.setdefault((host, record.subject), Periods())
+                absent.set(t, record.to in ("dead", "left"))
     for service in dict.fromkeys(task.service for task in knowledge.tasks.values()):
         if rate := rates.get(service, rates.get(BY_LABEL)):
             found.requests[service] = Requests(rate, tuple(failed.get(service, ())))

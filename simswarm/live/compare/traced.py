@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Any
 
 from simswarm.live.compare.history import (
     History,
@@ -20,28 +19,30 @@ from simswarm.live.compare.steps import (
     parse_command_steps,
     parse_label_changes,
 )
-from simswarm.report.facts import knowledge
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
-
-FAULTS = {
-    "process.crash": "crash",
-    "process.restart": "boot",
-    "process.pause": "freeze",
-    "process.resume": "resume",
-}
-USED_KINDS = frozenset(
-    {
-        *FAULTS,
-        *("task.state", "task.removed", "task.message", "node.state", "node.removed", "node.role"),
-        *("service.spec", "service.update", "raft.role", "call", "event", "network.partition"),
-        *("network.heal", "swarm.up", "gossip.member", "request.failed"),
-        *knowledge.KINDS,
-    }
+from simswarm.swarm.base.trace.committed import (
+    NodeRemoved,
+    NodeRoleChanged,
+    NodeStateChanged,
+    ServiceSpecChanged,
+    TaskMessageChanged,
+    TaskRemoved,
+    TaskStateChanged,
+    UpdateStateChanged,
 )
-"""The kinds of trace records that a history is built from."""
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.faults import (
+    NetworkHealed,
+    NetworkPartitioned,
+    ProcessCrashed,
+    ProcessPaused,
+    ProcessRestarted,
+    ProcessResumed,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded, EventFired
 
 
 def read_trace(
@@ -55,7 +56,7 @@ def read_trace(
         end: when the run ended.
         scenario: the scenario that was run.
     """
-    relevant = [record for record in records if record.kind in USED_KINDS]
+    relevant = [record for record in records if not record.is_full_only]
     initial_labels = [
         (0.0, node, key, value)
         for node, own in scenario.cluster.nodes.items()
@@ -66,25 +67,24 @@ def read_trace(
         to = flow.to.name if isinstance(flow.to, Named) else BY_LABEL
         rates[to] = rates.get(to, 0.0) + SECOND / flow.rate.interval
     tasks = tuple(_extract_task_histories(relevant))
-    calls = [record for record in relevant if record.kind == "call" and not record.get("error")]
-    roles = [record for record in relevant if record.kind == "node.role"]
-    leads = [record for record in relevant if record.kind == "raft.role"]
+    calls = [record for record in relevant if isinstance(record, CallEnded) and not record.error]
+    roles = [record for record in relevant if isinstance(record, NodeRoleChanged)]
+    leads = [record for record in relevant if isinstance(record, RaftRoleChanged)]
     return History(
         name=name,
         steps=tuple(sorted(_extract_steps(relevant), key=lambda step: step.t)),
         tasks=tasks,
         nodes=tuple(_extract_node_changes(relevant)),
         updates=tuple(
-            UpdateChange(record.t, record.get("service"), record.get("to"), record.get("message"))
+            UpdateChange(record.t, record.service, record.to, record.message)
             for record in relevant
-            if record.kind == "service.update" and record.get("to")
+            if isinstance(record, UpdateStateChanged) and record.to
         ),
         leaders=tuple(
-            leader_changes((lead.t, lead.node) for lead in leads if lead.get("role") == "leader")
+            leader_changes((lead.t, lead.node) for lead in leads if lead.role == "leader")
         ),
         managers=frozenset(
-            [role.get("subject") for role in roles if role.get("to") == "manager"]
-            + [lead.node for lead in leads]
+            [role.subject for role in roles if role.to == "manager"] + [lead.node for lead in leads]
         ),
         end=end,
         networks=extract_network_observations(relevant, rates),
@@ -94,11 +94,7 @@ def read_trace(
         ),
         labels=(
             *initial_labels,
-            *(
-                (call.t, *change)
-                for call in calls
-                for change in parse_label_changes(call.get("method"))
-            ),
+            *((call.t, *change) for call in calls for change in parse_label_changes(call.method)),
         ),
     )
 
@@ -108,46 +104,49 @@ def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[ScenarioStep]:
 
     A retried command gets the timestamp of its first attempt, as it does in recordings.
     """
-    groups: dict[Any, list[str]] = {}
+    groups: dict[int, list[str]] = {}
     tried: dict[str, float] = {}
     for record in records:
-        kind = record.kind
         t = record.t
-        if kind == "call":
-            line = record.get("method")
-            if line is None:  # `shlex.split(None)` would read standard input.
-                raise ValueError("a call has no method")
-            began = tried.setdefault(line, round(t - float(record.get("duration") or 0), 6))
-            if not record.get("error"):
-                del tried[line]
-                steps = parse_command_steps(began, line, record.get("target") or "", t - began)
-                yield from (step for step in steps if step.verb != "create")
-        elif kind == "service.spec" and record.get("action") == "create":
-            # created by a command, or by the scenario's own stack
-            name = record.get("service")
-            yield ScenarioStep(t, "create", name, f"service create {name}")
-        elif kind == "event" and record.get("action") == "container" and record.get("targets"):
-            yield ScenarioStep(t, END_CONTAINER, record.get("service"), record.get("text"))
-        elif kind in FAULTS:
-            for node in record.get("targets"):
-                yield ScenarioStep(t, FAULTS[kind], node, f"{FAULTS[kind]} {node}", on_node=True)
-        elif kind == "network.partition":
-            # all nodes outside the largest part are cut off
-            parts = sorted((group.split(",") for group in record.get("groups")), key=len)
-            groups[record.get("fault")] = [node for part in parts[:-1] for node in part]
-            for node in groups[record.get("fault")]:
-                yield ScenarioStep(t, "cut off", node, f"cut off {node}", on_node=True)
-        elif kind == "network.heal":
-            ended = [record.get("fault")] if record.get("fault") is not None else list(groups)
-            for node in [node for fault in ended for node in groups.pop(fault, [])]:
-                yield ScenarioStep(t, "reconnect", node, f"reconnect {node}", on_node=True)
+        match record:
+            case CallEnded(method=line):
+                began = tried.setdefault(line, round(t - record.duration, 6))
+                if not record.error:
+                    del tried[line]
+                    steps = parse_command_steps(began, line, record.target, t - began)
+                    yield from (step for step in steps if step.verb != "create")
+            case ServiceSpecChanged(action="create", service=name):
+                # created by a command, or by the scenario's own stack
+                yield ScenarioStep(t, "create", name, f"service create {name}")
+            case EventFired(action="container", service=service) if record.targets:
+                yield ScenarioStep(t, END_CONTAINER, service or "", record.text)
+            case ProcessCrashed():
+                yield from _list_node_steps(t, "crash", record.targets)
+            case ProcessRestarted():
+                yield from _list_node_steps(t, "boot", record.targets)
+            case ProcessPaused():
+                yield from _list_node_steps(t, "freeze", record.targets)
+            case ProcessResumed():
+                yield from _list_node_steps(t, "resume", record.targets)
+            case NetworkPartitioned(fault=fault):
+                # all nodes outside the largest part are cut off
+                parts = sorted((group.split(",") for group in record.groups), key=len)
+                groups[fault] = [node for part in parts[:-1] for node in part]
+                yield from _list_node_steps(t, "cut off", groups[fault])
+            case NetworkHealed():
+                for fault in list(groups) if record.fault is None else [record.fault]:
+                    yield from _list_node_steps(t, "reconnect", groups.pop(fault, []))
+
+
+def _list_node_steps(t: float, verb: str, nodes: Iterable[str]) -> list[ScenarioStep]:
+    return [ScenarioStep(t, verb, node, f"{verb} {node}", on_node=True) for node in nodes]
 
 
 def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHistory]:
-    by_task: dict[str, list[TraceRecord]] = {}
+    by_task: dict[str, list[TaskStateChanged | TaskMessageChanged | TaskRemoved]] = {}
     for record in records:
-        if record.kind in ("task.state", "task.message", "task.removed"):
-            by_task.setdefault(record.get("task"), []).append(record)
+        if isinstance(record, TaskStateChanged | TaskMessageChanged | TaskRemoved):
+            by_task.setdefault(record.task, []).append(record)
     for task_records in by_task.values():
         changes = []
         gone = None
@@ -155,33 +154,24 @@ def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHist
         desired = "running"
         exit = None
         for record in task_records:
-            if record.kind == "task.removed":
+            if isinstance(record, TaskRemoved):
                 gone = record.t
                 continue
-            desired = record.get("desired", desired)
-            exit = record.get("exit_code", exit)
-            state = record.get("to", None) or record.get("state")
-            node = record.get("assigned") or ""
-            changes.append(TaskChange(record.t, state, desired, record.get("error"), exit, node))
+            if isinstance(record, TaskStateChanged):
+                state, desired, exit = record.to, record.desired, record.exit_code
+            else:
+                state = record.state
+            node = record.assigned or ""
+            changes.append(TaskChange(record.t, state, desired, record.error, exit, node))
         if changes:
-            slot = str(first.get("slot") or first.get("assigned") or "")
-            image = first.get("image", "")
-            yield TaskHistory(
-                first.get("service"),
-                slot,
-                image,
-                first.t,
-                tuple(changes),
-                gone,
-                first.get("task"),
-            )
+            slot = str(first.slot or first.assigned or "")
+            image = first.image if isinstance(first, TaskStateChanged) else ""
+            yield TaskHistory(first.service, slot, image, first.t, tuple(changes), gone, first.task)
 
 
 def _extract_node_changes(records: Iterable[TraceRecord]) -> Iterator[NodeChange]:
     for record in records:
-        if record.kind == "node.state":
-            yield NodeChange(
-                record.t, record.get("subject"), record.get("to"), record.get("message")
-            )
-        elif record.kind == "node.removed":
-            yield NodeChange(record.t, record.get("subject"), "gone")
+        if isinstance(record, NodeStateChanged):
+            yield NodeChange(record.t, record.subject, record.to, record.message)
+        elif isinstance(record, NodeRemoved):
+            yield NodeChange(record.t, record.subject, "gone")

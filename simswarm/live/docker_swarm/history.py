@@ -18,9 +18,10 @@ from typing import NamedTuple
 
 from simswarm.docker.api import responses
 from simswarm.live.docker_swarm.translation import Directory
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
+from simswarm.swarm.base.trace.consensus import RaftMembershipChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.trace_events import TraceObserver
 from simswarm.swarm.model.objects import (
@@ -39,8 +40,6 @@ from simswarm.swarm.store import Change, Created, Deleted, Updated
 from simswarm.swarm.store.tables import T
 from simswarm.worlds.live.network_names import with_scenario_name
 
-Record = tuple[str, tuple[tuple[str, Field], ...]]
-"""The kind and the fields of a trace record."""
 TRANSACTION: Duration = MILLISECOND
 """The time window within which object writes are treated as a single transaction."""
 
@@ -69,7 +68,7 @@ class Commit(NamedTuple):
     version: int
     """The highest object version observed so far."""
     changes: tuple[Change, ...]
-    records: tuple[Record, ...]
+    records: tuple[TraceRecord, ...]
 
 
 class History:
@@ -83,7 +82,7 @@ class History:
         self._members: dict[str, tuple[str, int]] = {}
         """The members of the Raft group by node id: their names and running numbers."""
         self._numbers = itertools.count(1)
-        self._records: list[Record] = []
+        self._records: list[TraceRecord] = []
         self._tracer = TraceObserver(self, self)
 
     def get(self, kind: type[T], id: str) -> T | None:
@@ -91,9 +90,9 @@ class History:
         found = self._objects.get(id)
         return found if isinstance(found, kind) else None
 
-    def observe(self, kind: str, **fields: Field) -> None:
+    def observe(self, record: TraceRecord) -> None:
         """Add a trace record to the commit that is being built."""
-        self._records.append((kind, tuple(fields.items())))
+        self._records.append(record)
 
     @property
     def managers(self) -> list[str]:
@@ -189,11 +188,11 @@ class History:
         members = {node.id: node for node in found if node is not None}
         for id in [id for id in self._members if id not in members]:
             name, number = self._members.pop(id)
-            self.observe("raft.member", subject=name, raft_id=number, action="remove")
+            self.observe(RaftMembershipChanged(subject=name, raft_id=number, action="remove"))
         for node in sorted(members.values(), key=lambda node: node.meta.created_at):
             if node.id not in self._members:
                 name, number = self._members[node.id] = node.name, next(self._numbers)
-                self.observe("raft.member", subject=name, raft_id=number, action="add")
+                self.observe(RaftMembershipChanged(subject=name, raft_id=number, action="add"))
 
 
 def _get_object_version(item: JsonObject) -> int:

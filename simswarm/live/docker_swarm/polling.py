@@ -18,7 +18,7 @@ import math
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import Literal, Protocol
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.docker.units import parse_rfc3339
@@ -27,6 +27,9 @@ from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.live.supervisor.following import LONGEST_SILENCE, STALL, ObservationLostError
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged, RaftRoleName
+from simswarm.swarm.base.trace.nodes import ManagerSwitched
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.live.guest.commands import LoggedRole
 from simswarm.worlds.live.traces import Applied, Entry, Observed
 
@@ -169,7 +172,8 @@ class Poller:
             if not node.up and at > node.last_end > 0:
                 continue  # It was logged between the record of the crash and the crash itself.
             self._roles[node.name] = at, logged
-            self._add(node.name, _build_role_record(at, node.name, logged, before and before[1]))
+            record = _build_role_record(node.name, logged.role, logged.term, before and before[1])
+            self._add(node.name, Observed(at, record))
 
     def _find_leader(self) -> PolledNode | None:
         """Return the leader of the highest term, unless it is down or paused."""
@@ -212,8 +216,8 @@ class Poller:
                 now if commit.at is None else min(now, max(at, leader.convert_wall_time(commit.at)))
             )
             self._add(leader.name, Applied(at, commit.version, commit.changes))
-            for kind, fields in commit.records:
-                self._add(leader.name, Observed(at, kind, fields))
+            for record in commit.records:
+                self._add(leader.name, Observed(at, record))
             self._last_commit_at = at
         return True
 
@@ -232,11 +236,10 @@ async def _take_snapshot(api: EngineAPI, *, is_full: bool) -> Snapshot:
 
 
 def _build_role_record(
-    at: Instant, name: str, logged: LoggedRole, before: LoggedRole | None
-) -> Observed:
-    if logged.role == "stopped":
-        return Observed(at, "node.manager", (("action", "stop"), ("raft_id", None)))
-    previous = before.term if before is not None and before.role == logged.role else None
-    leader = name if logged.role == "leader" else None
-    role = ("role", logged.role), ("term", logged.term)
-    return Observed(at, "raft.role", (*role, ("leader", leader), ("previous_term", previous)))
+    name: str, role: RaftRoleName | Literal["stopped"], term: int, before: LoggedRole | None
+) -> TraceRecord:
+    if role == "stopped":
+        return ManagerSwitched(action="stop", raft_id=None)
+    previous = before.term if before is not None and before.role == role else None
+    leader = name if role == "leader" else None
+    return RaftRoleChanged(role=role, term=term, leader=leader, previous_term=previous)

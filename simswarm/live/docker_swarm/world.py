@@ -28,15 +28,15 @@ from simswarm.live.supervisor.state import NodeRecord, StateFolder
 from simswarm.swarm.base.effects import Call, Reply
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER
+from simswarm.swarm.base.trace.consensus import NewClusterForced
+from simswarm.swarm.base.trace.faults import Fate, Lose
+from simswarm.swarm.base.trace.nodes import NodeLeft
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.swarm.wire import codec, control
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import commands
-from simswarm.worlds.sim.machine.disk import Lose
-from simswarm.worlds.sim.machine.engine import Fate
 from simswarm.worlds.world import get_host
 
 if TYPE_CHECKING:  # It needs the extra `live`.
@@ -299,13 +299,13 @@ class DockerWorld(RealTimeWorld):
     ) -> None:
         match request, results:
             case control.LeaveSwarm(), [control.Left()]:
-                self.observe(name, "node.left")
+                self.observe(name, NodeLeft())
             case control.InitSwarm(), [control.Info()]:
                 self._poller.reset_term()
             case control.ForceNewCluster(), [control.Info()]:
                 self._poller.reset_term()
                 index = self._history.index
-                self.observe(name, FORCED_NEW_CLUSTER, index=index, term=None, dropped=None)
+                self.observe(name, NewClusterForced(index=index, term=None, dropped=None))
         # The response comes after the changes that led to it.
         now = time.monotonic_ns()
         for number, result in enumerate(results, 1):

@@ -16,9 +16,9 @@ from statistics import median_low
 from typing import NamedTuple
 
 from simswarm.live.task_errors import is_missing_image_error
+from simswarm.printable import printable
 from simswarm.scenario.masking import SecretMasker
 from simswarm.swarm.base.json_types import JsonObject
-from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.manager.controlapi.validation import is_job_spec

@@ -19,11 +19,11 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import cast
 
 from simswarm.live.supervisor.node import LiveNode
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.live import ResourceAwaited
 from simswarm.worlds.live.control import Mark
 from simswarm.worlds.live.traces import Entry, Observed, Watermark
 
@@ -79,10 +79,9 @@ class TraceFollower:
             if isinstance(entry, Watermark):
                 continue
             self._add(host.name, entry)
-            if isinstance(entry, Observed) and entry.kind == "live.waited":
-                fields = dict(entry.fields)
-                template = f"{host.name} waited {{}} for {fields['what']}"
-                self._on_host_fault(template, cast("float", fields["duration"]))
+            match entry:
+                case Observed(record=ResourceAwaited(what=resource, duration=seconds)):
+                    self._on_host_fault(f"{host.name} waited {{}} for {resource}", seconds)
         return bool(entries)
 
     def observed_until(self, now: Instant) -> Instant:

@@ -19,7 +19,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future
 from statistics import median, median_low
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, TypeVar
 
 from simswarm.extras import needed_by
 from simswarm.live.hosts.links import list_latency_probe_pairs
@@ -29,10 +29,25 @@ from simswarm.live.supervisor.containers import ContainerRecords
 from simswarm.live.supervisor.following import LONGEST_SILENCE, STALL, ObservationLostError
 from simswarm.live.supervisor.notes import DeduplicatedWarnings
 from simswarm.live.supervisor.state import StateFolder
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import (
+    ContainerChanged,
+    HealthChanged,
+    ListeningChanged,
+    NetworkCopyChanged,
+)
+from simswarm.swarm.base.trace.faults import (
+    Fate,
+    Lose,
+    ProcessBooted,
+    ProcessCrashed,
+    ProcessRestarted,
+)
+from simswarm.swarm.base.trace.live import HostFaulted, RoundTripsMeasured, WritesKept
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded, ExpectationDecided
+from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
 from simswarm.worlds.live.guest.commands import (
@@ -70,10 +85,11 @@ LAG: Duration = 30 * MILLISECOND
 TURN_SECONDS = 0.01
 """Interval for reading traces and running due callbacks."""
 READ_PERIOD: Duration = 10 * MILLISECOND
-_CONCLUSIONS = ("expect", "traffic.state", "request.failed", "live.host_fault")
+_Conclusion: TypeAlias = ExpectationDecided | FlowStateChanged | RequestFailed | HostFaulted
 """The kinds of record that are derived from observations, and so belong at the observed time. If
 they were scheduled like other records, those from the end of a run would be lost.
 """
+_EngineRecord: TypeAlias = ContainerChanged | HealthChanged | ListeningChanged | NetworkCopyChanged
 
 
 class _PendingNodeBoot(NamedTuple):
@@ -114,7 +130,7 @@ class RealTimeWorld(World):
         env = SimEnvironment(0 if self.record.origin else time.monotonic_ns() - LAG)
         self._observers: list[RecordSink] = []
         images = Images()
-        fault_log = FaultLog(lambda node, kind, fields: self.observe(node, kind, **dict(fields)))
+        fault_log = FaultLog(self.observe)
         super().__init__(
             env=env,
             images=images,
@@ -236,13 +252,13 @@ class RealTimeWorld(World):
         """Record the start of a node's process, or the completion of the node's boot."""
         self._boots.pop(name, None)
         number = self.host(name).boot_number
-        kind = "process.restart" if number > 1 else "process.boot"
-        fields = ("targets", (name,)), ("boot", number)
-        self.add_entry(name, Observed(at or time.monotonic_ns(), kind, fields))
-        self._fault_log.end(name, "process.crash")
+        kind = ProcessRestarted if number > 1 else ProcessBooted
+        record = kind(targets=(name,), boot=number)
+        self.add_entry(name, Observed(at or time.monotonic_ns(), record))
+        self._fault_log.end(name, ProcessCrashed)
 
     def _record_crash(
-        self, name: str, lose: str, *, reason: str = "", containers: str = "die"
+        self, name: str, lose: Lose, *, reason: str = "", containers: Fate = "die"
     ) -> None:
         """Record a node's crash, unless it was still booting and so was never up."""
         self._stopping.discard(name)
@@ -250,7 +266,7 @@ class RealTimeWorld(World):
             return
         self._fault_log.record_crash(name, lose, reason, containers)
         if lose == "unsynced" and (why := self._keeps_writes.get(name)):
-            self.observe(name, "live.nothing_lost", reason=why)
+            self.observe(name, WritesKept(reason=why))
             text = f"the crash of {name} lost no unsynced writes: its host has no loop device"
             self.fault_warnings[f"{text} ({why})"] = None
 
@@ -319,8 +335,10 @@ class RealTimeWorld(World):
         }
         for (source, target), ping in pings.items():
             seconds = self._wait_for(ping)
-            fields = ("target", target), ("seconds", seconds), ("lost", ROUND_TRIPS - len(seconds))
-            self._recorder.record(source, "live.round_trips", fields)
+            lost = ROUND_TRIPS - len(seconds)
+            self._recorder.record(
+                source, RoundTripsMeasured(target=target, seconds=seconds, lost=lost)
+            )
             if seconds:
                 fleet.links.set_measured_latency(
                     source, target, round(median(seconds) * SECOND / 2)
@@ -383,16 +401,16 @@ class RealTimeWorld(World):
         """Report all further trace records to an observer; steps happen in other processes."""
         self._observers.append(observer)
 
-    def observe(self, node: str, kind: str, **fields: Field) -> None:
+    def observe(self, node: str, record: TraceRecord) -> None:
         """Add a trace record, timestamped with the machine's current time."""
-        if kind in _CONCLUSIONS:
-            self._recorder.record(node, kind, tuple(fields.items()))
+        if isinstance(record, _Conclusion):
+            self._recorder.record(node, record)
             return
         # A command has ended when its response came, and the observed time may be seconds behind.
-        at = self.now if kind == "call" else time.monotonic_ns()
-        self.add_entry(node, Observed(at, kind, tuple(fields.items())))
+        at = self.now if isinstance(record, CallEnded) else time.monotonic_ns()
+        self.add_entry(node, Observed(at, record))
 
-    def get_buffered_records(self, kind: str) -> list[TraceRecord]:
+    def get_buffered_records(self, kind: type[TraceRecord]) -> list[TraceRecord]:
         """Return the trace records of the given kind that are buffered until t = 0 is set."""
         return self._recorder.get_buffered_records(kind)
 
@@ -410,11 +428,13 @@ class RealTimeWorld(World):
                 self.on_applied(node, changes, index)
             case RaftActivityEntry(seen=seen):
                 self.on_raft(node, seen)
-            case Observed(kind=kind) if node in self._without_power and kind.startswith("engine."):
+            case Observed() if node in self._without_power and isinstance(
+                entry.record, _EngineRecord
+            ):
                 pass  # It happened between the record of the crash and the crash itself.
             case Observed():
                 for observed in self._containers.complete_entry(node, entry):
-                    self._recorder.record(node, observed.kind, observed.fields)
+                    self._recorder.record(node, observed.record)
 
     def add_result_callback(self, work: Future[T], on_result: Callable[[T], object]) -> None:
         """Call `on_result` with a future's result, at the observed time at which it completed."""
@@ -489,7 +509,7 @@ class RealTimeWorld(World):
                     self._on_exited(name, news)
                 else:
                     at = host.machine.clock.convert_monotonic_time(news.at)
-                    self.add_entry(name, Observed(at, news.kind, news.fields))
+                    self.add_entry(name, Observed(at, news.record))
 
     def check_network(self) -> None:
         """Wait until every gap so far has been reported; the observed time stands still.
@@ -525,7 +545,7 @@ class RealTimeWorld(World):
         if self._recorder.origin is not None:
             at = time.monotonic_ns() - self.origin
             if self.host_faults.add(template, text, at):
-                self.observe("", "live.host_fault", text=text)
+                self.observe("", HostFaulted(text=text))
             self.on_host_fault(at, text)
 
     def _on_event_loop_exception(

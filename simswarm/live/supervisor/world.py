@@ -31,6 +31,7 @@ from simswarm.swarm.base.effects import Reply
 from simswarm.swarm.base.errors import StrategyError, Unavailable, describe_os_error
 from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
+from simswarm.swarm.base.trace.faults import Fate, Lose
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.node.credentials import IDENTITY_FILE
@@ -52,8 +53,6 @@ from simswarm.worlds.live.guest.commands import Exited, ListPrograms, Program
 from simswarm.worlds.live.node_process import DISK_FOLDER, STRATEGY_FAILED
 from simswarm.worlds.live.traces import Watermark
 from simswarm.worlds.sim.distributions import MILLION
-from simswarm.worlds.sim.machine.disk import Lose
-from simswarm.worlds.sim.machine.engine import Fate
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.world import get_host
 

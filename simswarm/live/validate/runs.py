@@ -12,9 +12,8 @@ from simswarm.live.compare.history import History
 from simswarm.live.compare.sides import read_bundle_history, read_run_history
 from simswarm.live.containers import describe_real_images
 from simswarm.live.load import OVERLOAD
-from simswarm.live.validate.spans import KINDS, Span, measure_spans
+from simswarm.live.validate.spans import Span, measure_spans
 from simswarm.parallel.executor import get_job_result
-from simswarm.runner.expectations.checker import Verdict
 from simswarm.runner.options import RunOptions
 from simswarm.runner.results.bundle import Bundle, BundleError
 from simswarm.runner.runner import play
@@ -22,6 +21,8 @@ from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.agent.task import UNHEALTHY
 from simswarm.swarm.base.json_types import JsonObject
+from simswarm.swarm.base.trace.live import HostFaulted, RoundTripsMeasured
+from simswarm.swarm.base.trace.scenario import Verdict
 
 SEEDS_PER_JOB = 5
 RealColumn = Literal["live", "docker"]
@@ -118,25 +119,21 @@ def read_real_run(bundle: Bundle) -> RealRun:
 def _parse_real_run(bundle: Bundle, history: History) -> RealRun:
     result = bundle.result
     result["seed"] = int(result["seed"])
-    records = [
-        record
-        for record in bundle.trace()
-        if record.kind in KINDS or record.kind.startswith("live.")
-    ]
-    faults = [record for record in records if record.kind == "live.host_fault"]
-    trips = [record for record in records if record.kind == "live.round_trips"]
+    records = [record for record in bundle.trace() if not record.is_full_only]
+    faults = [record for record in records if isinstance(record, HostFaulted)]
+    trips = [record for record in records if isinstance(record, RoundTripsMeasured)]
     return RealRun(
         column="docker" if history.source == "docker" else "live",
         path=str(bundle.path),
         sample=_build_sample(result, history, measure_spans(records)),
         result=result,
         lost=str(result["live"].get("undecided") or ""),
-        faults=tuple((fault.t, str(fault.get("text"))) for fault in faults),
+        faults=tuple((fault.t, fault.text) for fault in faults),
         stub_images=frozenset(map(shorten_image_name, result["live"].get("stub_images") or ())),
         real_images=tuple(describe_real_images(result)),
         deviations=_list_scenario_deviations(bundle),
-        round_trips=tuple(float(seconds) for trip in trips for seconds in trip.get("seconds")),
-        lost_trips=sum(int(trip.get("lost")) for trip in trips),
+        round_trips=tuple(seconds for trip in trips for seconds in trip.seconds),
+        lost_trips=sum(trip.lost for trip in trips),
         load=float(result["live"].get("load") or 0),
     )
 

@@ -20,24 +20,34 @@ from typing import Literal, TypeAlias
 
 from simswarm.live.compare.history import STOPPING
 from simswarm.scenario.model.images import shorten_image_name
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import NodeStateChanged, TaskStateChanged
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.containers import (
+    ContainerChanged,
+    ContainerRecord,
+    HealthChanged,
+    ListeningChanged,
+)
+from simswarm.swarm.base.trace.faults import (
+    LinkChanged,
+    NetworkHealed,
+    NetworkPartitioned,
+    PowerSwitched,
+    ProcessCrashed,
+    ProcessPaused,
+    ProcessRestarted,
+    ProcessResumed,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 
 Quantity = Literal["create", "start", "listen", "healthy", "stop", "exit", "boot"]
 Overlap = Literal["alone", "first", "queued"]
 """A start had its engine to itself, was the first of a burst, or found the engine busy."""
-Milestones: TypeAlias = dict[str, TraceRecord]
+Milestone: TypeAlias = TaskStateChanged | ContainerRecord
+Milestones: TypeAlias = dict[str, Milestone]
 """The first record of each milestone of a task, such as `assigned` or `start`."""
 KILLED = 137
-_CLUSTER_WIDE_KINDS = frozenset({"network.partition", "network.heal", "network.link", "raft.role"})
-_PER_NODE_KINDS = frozenset({"process.crash", "process.restart", "process.pause", "process.resume"})
-KINDS = frozenset(
-    {
-        *_CLUSTER_WIDE_KINDS,
-        *_PER_NODE_KINDS,
-        *("task.state", "node.state", "process.power", "event"),
-        *("engine.container", "engine.health", "engine.listen"),
-    }
-)
 """The kinds of trace records from which spans are measured."""
 
 
@@ -73,13 +83,12 @@ def prefer_timeline_spans(spans: Iterable[Span]) -> list[Span]:
 
 def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
     """Return all durations measured in a trace, given its records in chronological order."""
-    seen = [record for record in records if record.kind in KINDS]
+    seen = list(records)
     by_task: dict[str, Milestones] = {}
     for moment, record in _find_task_milestones(seen):
-        if task := record.get("task", None):
-            by_task.setdefault(task, {}).setdefault(moment, record)
+        by_task.setdefault(record.task, {}).setdefault(moment, record)
     disruptions = list(_find_delivery_disruptions(seen))
-    events = [record.t for record in seen if record.kind == "event"]
+    events = [record.t for record in seen if isinstance(record, EventFired)]
     overlaps = _classify_starts(seen, by_task)
     of_tasks = (
         replace(span, overlap=overlaps[task]) if span.quantity == "start" else span
@@ -92,30 +101,28 @@ def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
 def _find_delivery_disruptions(records: Iterable[TraceRecord]) -> Iterator[tuple[float, str]]:
     """Yield (time, node) for each event that may delay delivery to a node; "" means all nodes."""
     for record in records:
-        if record.kind in _CLUSTER_WIDE_KINDS:
-            yield record.t, ""
-        elif record.kind in _PER_NODE_KINDS:
-            yield from ((record.t, node) for node in record.get("targets"))
-        elif record.kind == "node.state":
-            yield record.t, record.get("subject")
+        match record:
+            case NetworkPartitioned() | NetworkHealed() | LinkChanged() | RaftRoleChanged():
+                yield record.t, ""
+            case ProcessCrashed() | ProcessRestarted() | ProcessPaused() | ProcessResumed():
+                yield from ((record.t, node) for node in record.targets)
+            case NodeStateChanged():
+                yield record.t, record.subject
 
 
-def _find_task_milestones(records: Iterable[TraceRecord]) -> Iterator[tuple[str, TraceRecord]]:
+def _find_task_milestones(records: Iterable[TraceRecord]) -> Iterator[tuple[str, Milestone]]:
     """Yield (milestone, record) for each task record that starts or ends a measured duration."""
     for record in records:
-        match record.kind:
-            case "task.state":
-                if record.get("assigned") and record.get("to") not in ("new", "pending"):
+        match record:
+            case TaskStateChanged():
+                if record.assigned and record.to not in ("new", "pending"):
                     yield "assigned", record
-                yield (
-                    "told to stop" if record.get("desired") in STOPPING else record.get("desired"),
-                    record,
-                )
-            case "engine.container":
-                yield record.get("action"), record
-            case "engine.health":
-                yield "healthy" if record.get("healthy") else "unhealthy", record
-            case "engine.listen" if record.get("listening"):
+                yield "told to stop" if record.desired in STOPPING else record.desired, record
+            case ContainerChanged():
+                yield record.action, record
+            case HealthChanged():
+                yield "healthy" if record.healthy else "unhealthy", record
+            case ListeningChanged() if record.listening:
                 yield "listen", record
 
 
@@ -136,7 +143,9 @@ def _classify_starts(
     first_of_burst: dict[str, str] = {}
     busy_until: dict[str, float] = {}
     for record in records:
-        task = record.get("task", "")
+        if not isinstance(record, Milestone):
+            continue
+        task = record.task
         first = by_task.get(task, {})
         has_started = "create" in first and "start" in first
         if not has_started or record is not first[_get_milestone_before_start(first)]:
@@ -153,9 +162,13 @@ def _classify_starts(
     return overlaps
 
 
+def _was_killed(record: Milestone) -> bool:
+    return isinstance(record, ContainerChanged) and record.exit_code == KILLED
+
+
 def _has_exited_by_itself(first: Milestones, events: list[float]) -> bool:
     """Return True if a container has ended, and neither Swarm nor an event may have ended it."""
-    if "start" not in first or "die" not in first or first["die"].get("exit_code") == KILLED:
+    if "start" not in first or "die" not in first or _was_killed(first["die"]):
         return False
     stops = [first[moment].t for moment in ("told to stop", "unhealthy") if moment in first]
     since = first["start"].t
@@ -184,16 +197,16 @@ def _measure_task_durations(
             continue
         since = first[begins].t
         until = first[ends].t
-        starts_at_manager = first[begins].kind == "task.state"
+        starts_at_manager = isinstance(first[begins], TaskStateChanged)
         is_delayed = any(since <= t <= until and where in ("", node) for t, where in disruptions)
         if until >= since and not (starts_at_manager and is_delayed):
             yield Span(
                 quantity,
                 until - since,
-                image=shorten_image_name(task.get("image")),
-                service=task.get("service"),
-                task=task.get("task"),
-                was_killed=first[ends].get("exit_code", None) == KILLED,
+                image=shorten_image_name(task.image),
+                service=task.service,
+                task=task.task,
+                was_killed=_was_killed(first[ends]),
                 is_setup=since < 0,
             )
 
@@ -201,11 +214,11 @@ def _measure_task_durations(
 def _measure_node_boot_times(records: Iterable[TraceRecord]) -> Iterator[Span]:
     switched_on: dict[str, float] = {}
     for record in records:
-        if record.kind not in ("process.power", "process.restart"):
+        if not isinstance(record, PowerSwitched | ProcessRestarted):
             continue
-        for node in record.get("targets"):
+        for node in record.targets:
             since = switched_on.pop(node, None)
-            if record.kind == "process.restart" and since is not None:
+            if isinstance(record, ProcessRestarted) and since is not None:
                 yield Span("boot", record.t - since, node=node)
-            elif record.get("on", None):
+            elif isinstance(record, PowerSwitched) and record.on:
                 switched_on[node] = record.t

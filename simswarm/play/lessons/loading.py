@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from simswarm.files.problems import Problem, ScenarioErrors, did_you_mean, sort_problems
 from simswarm.files.yamltext import Document
 from simswarm.play.lessons.model import Lesson
+from simswarm.printable import escape_for_single_line
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import Names, find_condition_errors
@@ -22,7 +23,6 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.text.files import read_text
 from simswarm.scenario.text.translate import Translator
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.printable import escape_for_single_line
 
 SHIPPED_DIRECTORY = Path(__file__).parent / "shipped"
 

@@ -20,12 +20,12 @@ from simswarm.play.programs import ssh
 from simswarm.play.prompt import Prompt
 from simswarm.play.shell import HOME
 from simswarm.play.stepping import EventReader, Layer
+from simswarm.printable import printable
 from simswarm.runner.state.variables import build_variables
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.serve.request import matches_pattern
 from simswarm.serve.session import MANUAL
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 
 SETUP_LIMIT_SECONDS = 60

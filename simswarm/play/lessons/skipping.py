@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable
 from simswarm.play.lessons.model import Lesson
 from simswarm.play.lessons.progress import LessonProgress
 from simswarm.play.playground import Playground
+from simswarm.printable import printable
 from simswarm.serve.session import MANUAL, MAX_SPEED_FACTOR, TURN_SECONDS
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.printable import printable
 
 
 def require_step(lesson: Lesson, number: int) -> None:

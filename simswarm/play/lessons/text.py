@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from simswarm.play.lessons.model import Lesson
 from simswarm.play.lessons.progress import WAIT_LIMIT, LessonProgress
-from simswarm.swarm.base.printable import printable
+from simswarm.printable import printable
 from simswarm.swarm.base.time import SECOND, Instant
 
 WIDTH = 80

@@ -21,6 +21,7 @@ from simswarm.serve.endpoints.simulation_control import (
 )
 from simswarm.serve.session import MAX, parse_speed
 from simswarm.swarm.base.time import SECOND, Duration, Instant, parse_duration
+from simswarm.swarm.base.trace.scenario import EventFired
 
 USAGES = {
     "crash": ("TARGET…", "cut the power of nodes, such as node2 or leader"),
@@ -117,8 +118,8 @@ async def _inject(invocation: Invocation, body: dict[str, object]) -> None:
     first_record = len(session.world.trace)
     warnings = await inject_event(session, event)
     for record in session.world.trace[first_record:]:
-        if record.kind == "event":
-            await invocation.print(f"{_format_time(record.t_ns)}: {record.get('text')}")
+        if isinstance(record, EventFired):
+            await invocation.print(f"{_format_time(record.t_ns)}: {record.text}")
     if (event.partition or event.heal) and (links := _describe_cut_links(invocation)):
         await invocation.print("\n".join(links))  # Earlier partitions may still be active.
     for warning in warnings:

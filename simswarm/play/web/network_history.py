@@ -5,13 +5,16 @@ from __future__ import annotations
 from collections import defaultdict, deque
 
 from simswarm.report.viewer.tracks import Track, natural_sort_key, to_milliseconds
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.consensus import NewClusterForced
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.gossip import MemberStateChanged
+from simswarm.swarm.base.trace.nodes import NodeLeft, NodeStopping
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.traffic import ResponseReceived
 from simswarm.worlds.sim.traffic.requests import NO_ROUTE, TIMED_OUT
 
 MAX_REQUESTS = 500
 """The number of requests that are kept; a loop of `curl` would let the data grow without limit."""
-_GOSSIP_ENDS = ("process.crash", "node.stopping", "node.left", FORCED_NEW_CLUSTER)
-"""The kinds of records with which a node forgets its gossip group."""
 
 
 class NetworkHistory:
@@ -25,14 +28,15 @@ class NetworkHistory:
 
     def on_record(self, record: TraceRecord) -> None:
         """Process the next record of the trace."""
-        if record.kind == "gossip.member":
-            track = self._beliefs[record.node][record.get("subject")]
-            track.append((to_milliseconds(record.t_ns), record.get("to")))
-        elif record.kind in _GOSSIP_ENDS:
-            for track in self._beliefs[record.node].values():
-                track.append((to_milliseconds(record.t_ns), None))
-        elif record.kind == "traffic.response":
-            self._requests.append(_pack_request(record))
+        match record:
+            case MemberStateChanged():
+                track = self._beliefs[record.node][record.subject]
+                track.append((to_milliseconds(record.t_ns), record.to))
+            case ProcessCrashed() | NodeStopping() | NodeLeft() | NewClusterForced():
+                for track in self._beliefs[record.node].values():  # The node forgets its group.
+                    track.append((to_milliseconds(record.t_ns), None))
+            case ResponseReceived():
+                self._requests.append(_pack_request(record))
 
     def build(self) -> dict[str, object]:
         """Return the data for `json.dumps`. `gossip` is None if the scenario has no gossip."""
@@ -44,11 +48,11 @@ class NetworkHistory:
         return {"gossip": gossip if self._has_gossip else None, "requests": list(self._requests)}
 
 
-def _pack_request(record: TraceRecord) -> dict[str, object]:
+def _pack_request(record: ResponseReceived) -> dict[str, object]:
     """Return the fields of a response. `is_lost` means that the last hop got no reply."""
     fields: dict[str, object] = dict(record.fields)
     # With an address but no node for it, the request has reached its entry node and not left it.
-    is_stuck = record.get("address") and not record.get("target")
-    is_silent = record.get("error") in (TIMED_OUT, NO_ROUTE) and not record.get("answerer")
+    is_stuck = record.address and not record.target
+    is_silent = record.error in (TIMED_OUT, NO_ROUTE) and not record.answerer
     is_lost = is_silent and not is_stuck
     return fields | {"t": to_milliseconds(record.t_ns), "entry": record.node, "is_lost": is_lost}

@@ -12,7 +12,9 @@ from simswarm.report.viewer import RunDataBuilder
 from simswarm.report.viewer.tracks import to_milliseconds
 from simswarm.serve.session import Session
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded, EventFired
+from simswarm.swarm.base.trace.traffic import ResponseReceived
 
 MAX_TIME_SHARE = 0.2
 """The largest share of real time that is spent on building the data."""
@@ -75,14 +77,14 @@ def _is_narrated(record: TraceRecord) -> bool:
 
     A prompt adds `--host` to each command. The story keeps failed requests, to name their cause.
     """
-    match record.kind:
-        case "event" if record.get("action") == "request":
-            return bool(record.get("remark"))
-        case "event":
-            return not str(record.get("text")).startswith("docker --host ")
-        case "call":
-            return not str(record.get("method")).startswith("--host ")
-        case "traffic.response":
-            return bool(record.get("error"))
+    match record:
+        case EventFired(action="request"):
+            return bool(record.remark)
+        case EventFired():
+            return not record.text.startswith("docker --host ")
+        case CallEnded():
+            return not record.method.startswith("--host ")
+        case ResponseReceived():
+            return bool(record.error)
         case _:
             return True

@@ -8,19 +8,19 @@ from __future__ import annotations
 
 from simswarm.report.facts.history import RunHistory
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
 
 
-def describe_cause(failure: TraceRecord, history: RunHistory) -> str:
-    """Return the cause in a `request.failed` or `traffic.state` record, or "" without one.
+def describe_cause(failure: RequestFailed | FlowStateChanged, history: RunHistory) -> str:
+    """Return the cause in the record of a failure, or "" without one.
 
     `history` must contain the trace up to that record.
     """
-    cause = failure.get("cause") or ""
-    callee = failure.get("callee")
-    if not failure.get("callee_down"):
+    cause = failure.cause or ""
+    callee = failure.callee
+    if not failure.callee_down:
         return cause
-    age = failure.get("age" if failure.kind == "traffic.state" else "duration")
+    age = failure.age if isinstance(failure, FlowStateChanged) else failure.duration
     began = failure.t_ns - round(age * SECOND)
     has_served_throughout = any(
         container.is_listening and container.is_healthy and container.changed_at <= began

@@ -4,7 +4,8 @@ The story, the table of services, the plots, the viewer and `explain` all read t
 working them out for themselves, so they can't disagree. The worlds record when a fault ends, and
 the end of each container that a crash kills (`worlds/sim/fault_log.py`), so a new kind of fault
 needs no code here. A crash also ends the node's Raft role and everything that its dockerd held in
-memory. No record says so, and this is the only module that infers it.
+memory. No record says so. This module infers it for reports, and
+`runner/state/ground_truth.py` does so for the expectations.
 
 Times are in nanoseconds. The `end` of an interval is None while it lasts.
 """
@@ -15,13 +16,50 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from operator import itemgetter
-from typing import NamedTuple, TypeVar
+from typing import Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.committed import (
+    ModeName,
+    NodeAvailabilityChanged,
+    NodeObjectRecord,
+    NodeRemoved,
+    NodeStateChanged,
+    ServiceSpecChanged,
+    TaskStateChanged,
+)
+from simswarm.swarm.base.trace.consensus import NewClusterForced, RaftRoleChanged, RaftRoleName
+from simswarm.swarm.base.trace.containers import (
+    ContainerChanged,
+    ContainerRecord,
+    HealthChanged,
+    ListeningChanged,
+)
+from simswarm.swarm.base.trace.faults import (
+    FaultBegan,
+    FaultEnded,
+    ProcessBooted,
+    ProcessCrashed,
+    ProcessPaused,
+    ProcessRestarted,
+    ProcessResumed,
+)
+from simswarm.swarm.base.trace.gossip import OverlayMembershipChanged, ServiceRecordChanged
+from simswarm.swarm.base.trace.nodes import (
+    ConfigDelivered,
+    ConfigRemoved,
+    ManagerSwitched,
+    NodeFailed,
+    NodeLeft,
+    SecretDelivered,
+    SecretRemoved,
+    SessionChanged,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 
-_NODE_OBJECT_KINDS = ("node.state", "node.role", "node.availability", "node.removed")
+SecretRecord: TypeAlias = SecretDelivered | ConfigDelivered
 _Key = TypeVar("_Key")
+_Record = TypeVar("_Record", bound=TraceRecord)
 
 
 @dataclass(slots=True)
@@ -48,7 +86,7 @@ class ContainerSpan:
     """True if the container is healthy or has no health check."""
     is_listening: bool = False
     end: Instant | None = None
-    crash: TraceRecord | None = None
+    crash: ProcessCrashed | None = None
     """The `process.crash` that killed the container, if one did."""
     lost_at: Instant | None = None
     """The time of that crash, or of the fault after which the managers marked the node as down."""
@@ -59,17 +97,17 @@ class RoleSpan:
     """The interval in which a manager had one Raft role in one term, in its own view."""
 
     node: str
-    role: str
+    role: RaftRoleName
     term: int
     start: Instant
     end: Instant | None = None
 
 
 @dataclass(slots=True)
-class MemorySpan:
+class MemorySpan(Generic[_Record]):
     """The interval in which a node's dockerd held something in memory, such as a secret."""
 
-    record: TraceRecord
+    record: _Record
     """The record that began the interval, such as `secret.delivered`."""
     end: Instant | None = None
 
@@ -78,11 +116,11 @@ class _NodeMemory:
     """The spans of one node that haven't ended."""
 
     def __init__(self) -> None:
-        self.secrets: dict[tuple[str, str], MemorySpan] = {}
+        self.secrets: dict[tuple[str, str], MemorySpan[SecretRecord]] = {}
         """The secrets and configs, by their type and name."""
-        self.attachments: dict[str, MemorySpan] = {}
+        self.attachments: dict[str, MemorySpan[OverlayMembershipChanged]] = {}
         """The attachments to overlay networks, by network."""
-        self.listings: defaultdict[str, dict[str, MemorySpan]] = defaultdict(dict)
+        self.listings: dict[str, dict[str, MemorySpan[ServiceRecordChanged]]] = defaultdict(dict)
         """The service discovery entries, by network and task id."""
 
     def leave_network(self, network: str, t: Instant) -> None:
@@ -100,7 +138,10 @@ class _NodeMemory:
 
 
 def _begin_span(
-    held: dict[_Key, MemorySpan], key: _Key, record: TraceRecord, spans: list[MemorySpan]
+    held: dict[_Key, MemorySpan[_Record]],
+    key: _Key,
+    record: _Record,
+    spans: list[MemorySpan[_Record]],
 ) -> None:
     """Add a new span to `held` and `spans`, unless the node already holds this key."""
     if key not in held:
@@ -108,16 +149,17 @@ def _begin_span(
         spans.append(held[key])
 
 
-def _end_span(held: dict[_Key, MemorySpan], key: _Key, t: Instant) -> None:
+def _end_span(held: dict[_Key, MemorySpan[_Record]], key: _Key, t: Instant) -> None:
     if span := held.pop(key, None):
         span.end = t
 
 
 def is_end_of_raft_member(record: TraceRecord) -> bool:
     """Return True if the record's node has no running Raft member after this record."""
-    if record.kind == "node.manager":
-        return bool(record.get("action") == "stop")
-    return record.kind in ("process.crash", "node.left", "node.failed")
+    match record:
+        case ManagerSwitched(action="stop") | ProcessCrashed() | NodeLeft() | NodeFailed():
+            return True
+    return False
 
 
 class ServiceCount(NamedTuple):
@@ -198,7 +240,7 @@ class ServiceSeries:
 
     It is never before the creation of the service, and None until either has happened.
     """
-    _specs: list[TraceRecord] = field(default_factory=list)
+    _specs: list[ServiceSpecChanged] = field(default_factory=list)
     _desired_tasks: dict[str, str] = field(default_factory=dict)
     """For a global service, the newest task of each node on which it is desired."""
     _by_node: Counter[str] = field(default_factory=Counter)
@@ -206,20 +248,20 @@ class ServiceSeries:
     _nodes_before: Mapping[str, int] = field(default_factory=dict)
 
     @property
-    def mode(self) -> str:
+    def mode(self) -> ModeName | Literal[""]:
         """The service's mode, such as `replicated`; empty while the service doesn't exist."""
-        exists = self._specs and self._specs[-1].get("action") != "remove"
-        return self._specs[-1].get("mode") if exists else ""
+        exists = self._specs and self._specs[-1].action != "remove"
+        return self._specs[-1].mode if exists else ""
 
     @property
     def is_long_running(self) -> bool:
         """True if the service has been created, and isn't a job."""
-        return bool(self._specs) and not self._specs[-1].get("mode").endswith("-job")
+        return bool(self._specs) and not self._specs[-1].mode.endswith("-job")
 
-    def on_spec(self, record: TraceRecord) -> None:
+    def on_spec(self, record: ServiceSpecChanged) -> None:
         """Follow the creation, an update or the removal of the service."""
         self._specs.append(record)
-        if record.get("action") == "remove":
+        if record.action == "remove":
             self._desired_tasks.clear()
         self._add_count(record.t_ns)
 
@@ -232,20 +274,20 @@ class ServiceSeries:
 
     def discard_specs_after(self, index: int, t: Instant) -> None:
         """Undo the changes after a Raft index, which a forced new cluster has lost."""
-        self._specs = [spec for spec in self._specs if spec.get("index") <= index]
+        self._specs = [spec for spec in self._specs if spec.index <= index]
         self._add_count(t)
 
-    def on_global_task(self, record: TraceRecord, down_nodes: Collection[str]) -> None:
+    def on_global_task(self, record: TaskStateChanged, down_nodes: Collection[str]) -> None:
         """Follow the nodes on which a global service is desired."""
-        node = record.get("assigned")
-        is_desired = record.get("desired") in ("ready", "running")
-        if is_desired and record.get("from") is None:
-            self._desired_tasks[node] = record.get("task")
+        node = record.assigned or ""
+        is_desired = record.desired in ("ready", "running")
+        if is_desired and record.previous is None:
+            self._desired_tasks[node] = record.task
             self._add_count(record.t_ns)
-        elif self._desired_tasks.get(node) == record.get("task") and node not in down_nodes:
+        elif self._desired_tasks.get(node) == record.task and node not in down_nodes:
             # Only the constraint enforcer rejects a task that is already running.
-            is_evicted = (record.get("from"), record.get("to")) == ("running", "rejected")
-            has_ended = record.get("to") in ("complete", "failed", "rejected")
+            is_evicted = record.previous == "running" and record.to == "rejected"
+            has_ended = record.to in ("complete", "failed", "rejected")
             if is_evicted or not (is_desired or has_ended):
                 self.exclude_node(node, record.t_ns)
 
@@ -265,7 +307,7 @@ class ServiceSeries:
             case "global":
                 desired = len(self._desired_tasks)
             case "replicated":
-                desired = self._specs[-1].get("replicas")
+                desired = self._specs[-1].replicas or 0
             case _:
                 desired = 0
         is_before_start = t < 0
@@ -311,13 +353,13 @@ class RunHistory:
         self.roles: list[RoleSpan] = []
         self.current_roles: dict[str, RoleSpan] = {}
         """The role of each manager whose Raft member is running or paused."""
-        self.outages: dict[str, TraceRecord] = {}
+        self.outages: dict[str, ProcessCrashed | ProcessPaused] = {}
         """The `process.crash` or `process.pause` of each node that is down or paused."""
-        self.secrets: list[MemorySpan] = []
+        self.secrets: list[MemorySpan[SecretRecord]] = []
         """The intervals in which nodes held a secret or a config for their tasks."""
-        self.attachments: list[MemorySpan] = []
+        self.attachments: list[MemorySpan[OverlayMembershipChanged]] = []
         """The intervals in which nodes were attached to an overlay network."""
-        self.listings: list[MemorySpan] = []
+        self.listings: list[MemorySpan[ServiceRecordChanged]] = []
         """The intervals in which nodes had a task in their service discovery tables."""
         self.without_session: set[str] = set()
         """The nodes whose session with a manager has ended, and that haven't opened a new one."""
@@ -340,53 +382,54 @@ class RunHistory:
         self._latest[node, record.kind] = record
         if is_end_of_raft_member(record):
             self._end_role(record)
-        match record.kind:
-            case "fault.begin":
-                fault = FaultSpan(self._latest[node, record.get("cause")], record.t_ns)
-                self.faults.append(fault)
-                self.active_faults[record.get("id")] = fault
-                self._start_impact_after_fault(self.services.values(), record.t_ns)
-            case "fault.end" if record.get("id") in self.active_faults:
-                self.active_faults.pop(record.get("id")).end = record.t_ns
-            case "engine.container" | "engine.health" | "engine.listen":
+        match record:
+            case TaskStateChanged():
+                if (series := self.services[record.service]).mode == "global":
+                    series.on_global_task(record, self._down_nodes)
+            case ContainerRecord():
                 self._on_container_record(record)
-            case "service.spec":
-                series = self.services[record.get("service")]
+            case OverlayMembershipChanged() | ServiceRecordChanged():
+                self._on_overlay_record(record)
+            case FaultBegan():
+                fault = FaultSpan(self._latest[node, record.cause], record.t_ns)
+                self.faults.append(fault)
+                self.active_faults[record.id] = fault
+                self._start_impact_after_fault(self.services.values(), record.t_ns)
+            case FaultEnded() if record.id in self.active_faults:
+                self.active_faults.pop(record.id).end = record.t_ns
+            case ServiceSpecChanged():
+                series = self.services[record.service]
                 series.on_spec(record)
                 self._start_impact_after_fault([series], record.t_ns)
-            case "task.state" if self.services[record.get("service")].mode == "global":
-                self.services[record.get("service")].on_global_task(record, self._down_nodes)
-            case "raft.role":
+            case RaftRoleChanged():
                 self._end_role(record)
-                role = RoleSpan(node, record.get("role"), record.get("term"), record.t_ns)
+                role = RoleSpan(node, record.role, record.term, record.t_ns)
                 self.roles.append(role)
                 self.current_roles[node] = role
-            case "secret.delivered" | "secret.removed" | "config.delivered" | "config.removed":
+            case SecretDelivered() | SecretRemoved() | ConfigDelivered() | ConfigRemoved():
                 self._on_secret_record(record)
-            case "overlay.network" | "overlay.record":
-                self._on_overlay_record(record)
-            case "agent.session" if record.get("to") == "open":
+            case SessionChanged(to="open"):
                 self.without_session.discard(node)
-            case "agent.session":
+            case SessionChanged():
                 self.without_session.add(node)
-            case "process.crash":
+            case ProcessCrashed():
                 self._memory[node].lose_all(record.t_ns)
                 self.without_session.add(node)
                 self.outages[node] = record
-                if record.get("lose") == "disk":
+                if record.lose == "disk":
                     self.without_swarm.add(node)
-            case "node.left":
+            case NodeLeft():
                 self.without_swarm.add(node)
-            case "process.pause":
+            case ProcessPaused():
                 self.outages[node] = record
-            case "process.boot" | "process.restart" | "process.resume":
+            case ProcessBooted() | ProcessRestarted() | ProcessResumed():
                 self.outages.pop(node, None)
-            case "node.state" | "node.availability" | "node.removed":
+            case NodeStateChanged() | NodeAvailabilityChanged() | NodeRemoved():
                 self._on_node_record(record)
-            case kind if kind == FORCED_NEW_CLUSTER:
-                self._discard_node_objects_after(record.get("index"))
+            case NewClusterForced():
+                self._discard_node_objects_after(record.index)
                 for series in self.services.values():
-                    series.discard_specs_after(record.get("index"), record.t_ns)
+                    series.discard_specs_after(record.index, record.t_ns)
 
     def _start_impact_after_fault(self, services: Iterable[ServiceSeries], t: Instant) -> None:
         # A fault before time 0 only sets up the initial state of the swarm.
@@ -394,79 +437,83 @@ class RunHistory:
             for series in services:
                 series.start_impact(t)
 
-    def _on_node_record(self, record: TraceRecord) -> None:
-        name = record.get("subject")
-        if record.kind == "node.removed":
-            self._removed_node_objects.add(record.get("id"))
-        elif record.kind == "node.state" and record.get("from") is None:
-            self._node_objects.setdefault(name, {})[record.get("id")] = record.get("index")
-            self.without_swarm.discard(name)
+    def _on_node_record(self, record: NodeObjectRecord) -> None:
+        name = record.subject
+        match record:
+            case NodeRemoved():
+                self._removed_node_objects.add(record.id)
+            case NodeStateChanged(previous=None):
+                self._node_objects.setdefault(name, {})[record.id] = record.index
+                self.without_swarm.discard(name)
         if self.is_about_old_node(record):
             return
-        if record.kind == "node.removed" or record.get("to") == "drain":
-            for series in self.services.values():
-                series.exclude_node(name, record.t_ns)
-        elif record.get("to") == "down":
-            self._down_nodes.add(name)
-            starts = (fault.start for fault in self.active_faults.values())
-            lost_at = max(starts, default=record.t_ns)
-            for container in self.running.values():
-                if container.node == name:
-                    container.lost_at = lost_at
-        elif record.get("to") == "ready":
-            self._down_nodes.discard(name)
+        match record:
+            case NodeRemoved() | NodeAvailabilityChanged(to="drain"):
+                for series in self.services.values():
+                    series.exclude_node(name, record.t_ns)
+            case NodeStateChanged(to="down"):
+                self._down_nodes.add(name)
+                starts = (fault.start for fault in self.active_faults.values())
+                lost_at = max(starts, default=record.t_ns)
+                for container in self.running.values():
+                    if container.node == name:
+                        container.lost_at = lost_at
+            case NodeStateChanged(to="ready"):
+                self._down_nodes.discard(name)
 
-    def _on_secret_record(self, record: TraceRecord) -> None:
-        object_type, _, step = record.kind.partition(".")
+    def _on_secret_record(self, record: SecretRecord | SecretRemoved | ConfigRemoved) -> None:
         held = self._memory[record.node].secrets
-        key = (object_type, record.get(object_type))
-        if step == "delivered":
-            _begin_span(held, key, record, self.secrets)
-        else:
-            _end_span(held, key, record.t_ns)
+        match record:
+            case SecretDelivered():
+                _begin_span(held, ("secret", record.secret), record, self.secrets)
+            case ConfigDelivered():
+                _begin_span(held, ("config", record.config), record, self.secrets)
+            case SecretRemoved():
+                _end_span(held, ("secret", record.secret), record.t_ns)
+            case ConfigRemoved():
+                _end_span(held, ("config", record.config), record.t_ns)
 
-    def _on_overlay_record(self, record: TraceRecord) -> None:
+    def _on_overlay_record(self, record: OverlayMembershipChanged | ServiceRecordChanged) -> None:
         memory = self._memory[record.node]
-        network = record.get("network")
-        match record.kind, record.get("action"):
-            case "overlay.network", "join":
-                _begin_span(memory.attachments, network, record, self.attachments)
-            case "overlay.network", _:
-                memory.leave_network(network, record.t_ns)
-            case "overlay.record", "add":
-                _begin_span(memory.listings[network], record.get("task"), record, self.listings)
-            case _:
-                _end_span(memory.listings[network], record.get("task"), record.t_ns)
+        match record:
+            case OverlayMembershipChanged(action="join"):
+                _begin_span(memory.attachments, record.network, record, self.attachments)
+            case OverlayMembershipChanged():
+                memory.leave_network(record.network, record.t_ns)
+            case ServiceRecordChanged(action="add"):
+                _begin_span(memory.listings[record.network], record.task, record, self.listings)
+            case ServiceRecordChanged():
+                _end_span(memory.listings[record.network], record.task, record.t_ns)
 
-    def _on_container_record(self, record: TraceRecord) -> None:
-        task = record.get("task")
-        action = record.get("action", None)
-        container = self.running.get(task)
-        if container is None:
-            if action == "start":
-                self.containers[task] = self.running[task] = ContainerSpan(
-                    node=record.node,
-                    service=record.get("service"),
-                    image=record.get("image") or "",
-                    start=record.t_ns,
-                    changed_at=record.t_ns,
-                    is_healthy=False,
+    def _on_container_record(self, record: ContainerRecord) -> None:
+        container = self.running.get(record.task)
+        match record:
+            case ContainerChanged(action="start") if container is None:
+                container = self.containers[record.task] = self.running[record.task] = (
+                    ContainerSpan(
+                        node=record.node,
+                        service=record.service,
+                        image=record.image,
+                        start=record.t_ns,
+                        changed_at=record.t_ns,
+                        is_healthy=False,
+                    )
                 )
-                self._set_health(self.running[task], record, record.get("healthy") is not False)
-        elif action in ("die", "remove"):
-            del self.running[task]
-            container.end = record.t_ns
-            if container.is_healthy:
-                self.services[container.service].count_container(container, -1, record.t_ns)
-            outage = self.outages.get(record.node)
-            if outage and outage.kind == "process.crash" and outage.get("containers") is None:
-                container.crash = outage
-                container.lost_at = container.lost_at or record.t_ns
-        elif record.kind == "engine.health":
-            self._set_health(container, record, record.get("healthy"))
-        elif record.kind == "engine.listen":
-            container.is_listening = record.get("listening")
-            container.changed_at = record.t_ns
+                self._set_health(container, record, record.healthy is not False)
+            case ContainerChanged(action="die" | "remove") if container:
+                del self.running[record.task]
+                container.end = record.t_ns
+                if container.is_healthy:
+                    self.services[container.service].count_container(container, -1, record.t_ns)
+                outage = self.outages.get(record.node)
+                if isinstance(outage, ProcessCrashed) and outage.containers == "die":
+                    container.crash = outage
+                    container.lost_at = container.lost_at or record.t_ns
+            case HealthChanged() if container:
+                self._set_health(container, record, record.healthy)
+            case ListeningChanged() if container:
+                container.is_listening = record.listening
+                container.changed_at = record.t_ns
 
     def _set_health(self, container: ContainerSpan, record: TraceRecord, is_healthy: bool) -> None:
         if change := is_healthy - container.is_healthy:
@@ -520,9 +567,9 @@ class RunHistory:
         A machine that joins the swarm again gets a new node object with the same name, and its old
         one remains until `docker node rm`.
         """
-        if record.kind not in _NODE_OBJECT_KINDS:
+        if not isinstance(record, NodeObjectRecord):
             return False
-        return record.get("id") in list(self._node_objects.get(record.get("subject"), ()))[:-1]
+        return record.id in list(self._node_objects.get(record.subject, ()))[:-1]
 
     def count_node_objects(self, name: str) -> int:
         """Return the number of node objects with this name that haven't been removed."""

@@ -13,11 +13,16 @@ from math import inf
 from typing import Literal, TypeAlias
 
 from simswarm.report.facts.history import MemorySpan, RunHistory
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.gossip import OverlayMembershipChanged, ServiceRecordChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 
 Status: TypeAlias = Literal["listed", "stale", "missing"]
-KINDS = ("overlay.record", "overlay.network", "engine.container", "process.crash")
-"""The kinds of trace records that this module reads."""
+ListingRecord: TypeAlias = (
+    ServiceRecordChanged | OverlayMembershipChanged | ContainerChanged | ProcessCrashed
+)
+"""The trace records that this module reads."""
 
 
 @dataclass(slots=True)
@@ -32,7 +37,9 @@ class Periods:
         if value != bool(len(self.changes) % 2):
             self.changes.append(t)
 
-    def add_span(self, span: MemorySpan) -> None:
+    def add_span(
+        self, span: MemorySpan[ServiceRecordChanged] | MemorySpan[OverlayMembershipChanged]
+    ) -> None:
         """Record that the condition was true in an interval that follows all earlier ones."""
         self.set(span.record.t, True)
         if span.end is not None:
@@ -77,24 +84,22 @@ class TaskListings:
         """The periods in which a node was attached to a network, keyed by network and node."""
         self.ended: dict[str, float] = {}
         """Maps a task id to the time at which its container stopped."""
-        relevant = [record for record in records if record.kind in KINDS]
+        relevant = [record for record in records if isinstance(record, ListingRecord)]
         history = RunHistory(relevant)
         for span in history.attachments:
-            nodes = self.attached.setdefault(span.record.get("network"), {})
+            nodes = self.attached.setdefault(span.record.network, {})
             nodes.setdefault(span.record.node, Periods()).add_span(span)
-        for span in history.listings:
-            self._add_listing(span)
+        for listing in history.listings:
+            self._add_listing(listing)
         for record in relevant:
-            if record.kind == "engine.container" and record.get("action") == "die":
-                self.ended.setdefault(record.get("task"), record.t)
+            if isinstance(record, ContainerChanged) and record.action == "die":
+                self.ended.setdefault(record.task, record.t)
 
-    def _add_listing(self, span: MemorySpan) -> None:
+    def _add_listing(self, span: MemorySpan[ServiceRecordChanged]) -> None:
         record = span.record
-        network = record.get("network")
-        id = record.get("task")
         # A task's own node lists it first.
-        new = ListedTask(id, record.get("name"), record.get("service"), network, record.node)
-        listed = self.tasks.setdefault((network, id), new).listed
+        new = ListedTask(record.task, record.name, record.service, record.network, record.node)
+        listed = self.tasks.setdefault((record.network, record.task), new).listed
         listed.setdefault(record.node, Periods()).add_span(span)
 
     def get_entry_status(self, task: ListedTask, node: str, t: float) -> Status | None:

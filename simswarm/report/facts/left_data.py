@@ -14,7 +14,9 @@ from collections.abc import Iterable, Sequence
 from typing import TypeAlias
 
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import ServiceSpecChanged
+from simswarm.swarm.base.trace.nodes import TaskDataOpened, VolumeExisted
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.base.words import join_names
 
@@ -54,26 +56,20 @@ class LeftBehindDataFinder:
 
     def on_record(self, record: TraceRecord) -> LeftBehindData | None:
         """Process a trace record. Return a finding if a task started without its volume data."""
-        match record.kind:
-            case "service.spec":
-                service = str(record.get("service"))
-                self._replicas[service] = record.get("replicas") or 0
-                if record.get("mode") == "replicated-job":
-                    self._jobs[service] = None
-            case "volume.existing":
-                self._existing.setdefault(str(record.get("volume")), []).append(record.node)
-            case "task.data" if record.get("slot") or record.get("service") in self._jobs:
-                return self._on_container_start(record.t_ns, record.node, record)
+        match record:
+            case ServiceSpecChanged():
+                self._replicas[record.service] = record.replicas or 0
+                if record.mode == "replicated-job":
+                    self._jobs[record.service] = None
+            case VolumeExisted():
+                self._existing.setdefault(record.volume, []).append(record.node)
+            case TaskDataOpened() if record.slot or record.service in self._jobs:
+                return self._on_container_start(record)
         return None
 
-    def _on_container_start(
-        self, t: Instant, node: str, data: TraceRecord
-    ) -> LeftBehindData | None:
-        service = str(data.get("service"))
-        slot = int(data.get("slot") or 0)
-        volumes, folders, unnamed = (
-            tuple(data.get(field, ())) for field in ("volumes", "folders", "unnamed")
-        )
+    def _on_container_start(self, data: TaskDataOpened) -> LeftBehindData | None:
+        t, node, service, slot = data.t_ns, data.node, data.service, data.slot or 0
+        volumes, folders, unnamed = data.volumes, data.folders, data.unnamed
         is_new = (service, slot) not in self._places
         places = self._places.setdefault((service, slot), {})
         if is_new:
@@ -89,11 +85,11 @@ class LeftBehindDataFinder:
         for mount in (*volumes, *folders):
             places[mount] = [*(place for place in places.get(mount, ()) if place != node), node]
         name = service if self._replicas.get(service) == 1 else f"{service}.{slot}"
-        if (unmounted := data.get("unmounted")) and not is_new and service not in self._reported:
+        if (unmounted := data.unmounted) and not is_new and service not in self._reported:
             self._reported[service] = None
             message = f"each new container of {service} starts without the data in "
             message += f"{join_names(unmounted)}, because none of its volumes holds that directory"
-            return LeftBehindData(t, service, slot, node, tuple(unmounted), (), (), message)
+            return LeftBehindData(t, service, slot, node, unmounted, (), (), message)
         if moved:
             volumes = tuple(volume for volume in volumes if volume in (missing or moved))
             folders = tuple(folder for folder in folders if folder in (missing or moved))

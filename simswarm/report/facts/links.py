@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import (
+    LinkChanged,
+    NetworkHealed,
+    NetworkPartitioned,
+    RoutesChanged,
+)
 
-LINK_KINDS = ("network.partition", "network.link", "network.heal", "network.routes")
-"""The kinds of records that change which links are faulty."""
+LinkRecord: TypeAlias = NetworkPartitioned | LinkChanged | NetworkHealed | RoutesChanged
+"""The records that change which links are faulty."""
 MILLION = 1_000_000
 """A probability of 100 %, in parts per million."""
 MAX_NAMES = 5
@@ -31,32 +36,36 @@ class FaultyLinks:
         self._faults: dict[int, _LinkFault] = {}
         self._no_route = _LinkFault(_CUT, "", {})
 
-    def on_record(self, record: TraceRecord) -> None:
-        """Apply a record of one of the `LINK_KINDS`."""
-        if record.kind == "network.routes":
-            self._no_route = self._no_route._replace(
-                peers=_map_nodes_to_other_groups(record.get("groups"))
-            )
-            return
-        if record.kind == "network.heal":
-            self._remove_healed_faults(record)
-            return
-        effect = _CUT
-        if record.kind == "network.partition":
-            peers = _map_nodes_to_other_groups(record.get("groups"))
-        else:
-            sources = frozenset(record.get("sources"))
-            targets = frozenset(record.get("targets"))
-            peers = dict.fromkeys(sources, targets)
-            if not record.get("oneway"):
-                peers |= {name: sources.union(peers.get(name, ())) for name in targets}
-            if (record.get("loss") or 0) < MILLION:
-                effect = "bad links to"
-        is_blocked = effect == _CUT or bool(record.get("hold"))
-        blocks_raft = is_blocked and "raft" in (record.get("only", ()) or ("raft",))
-        self._faults[record.get("fault")] = _LinkFault(
-            effect, describe_affected_traffic(record), peers, blocks_raft
-        )
+    def on_record(self, record: LinkRecord) -> None:
+        """Add or remove the faults that a record describes."""
+        match record:
+            case RoutesChanged():
+                self._no_route = _LinkFault(_CUT, "", _map_nodes_to_other_groups(record.groups))
+            case NetworkHealed():
+                self._remove_healed_faults(record)
+            case NetworkPartitioned():
+                peers = _map_nodes_to_other_groups(record.groups)
+                self._add_fault(record, _CUT, peers, is_blocked=True)
+            case LinkChanged():
+                sources, targets = frozenset(record.sources), frozenset(record.targets)
+                peers = dict.fromkeys(sources, targets)
+                if not record.oneway:
+                    peers |= {name: sources.union(peers.get(name, ())) for name in targets}
+                is_cut = record.loss >= MILLION
+                effect = _CUT if is_cut else "bad links to"
+                self._add_fault(record, effect, peers, is_blocked=is_cut or bool(record.hold))
+
+    def _add_fault(
+        self,
+        record: NetworkPartitioned | LinkChanged,
+        effect: str,
+        peers: dict[str, frozenset[str]],
+        *,
+        is_blocked: bool,
+    ) -> None:
+        blocks_raft = is_blocked and (not record.only or "raft" in record.only)
+        scope = describe_affected_traffic(record)
+        self._faults[record.fault] = _LinkFault(effect, scope, peers, blocks_raft)
 
     def is_raft_blocked(self, node: str, peer: str) -> bool:
         """Return True if no Raft message passes between two nodes, in at least one direction."""
@@ -132,12 +141,12 @@ class FaultyLinks:
             if fault.effect == _CUT and not fault.scope and fault.peers
         ]
 
-    def _remove_healed_faults(self, record: TraceRecord) -> None:
-        if record.get("fault") is not None:
-            self._faults.pop(record.get("fault"), None)
+    def _remove_healed_faults(self, record: NetworkHealed) -> None:
+        if record.fault is not None:
+            self._faults.pop(record.fault, None)
             return
-        healed = frozenset(record.get("targets"))
-        across = _map_nodes_to_other_groups(record.get("groups", ()))
+        healed = frozenset(record.targets)
+        across = _map_nodes_to_other_groups(record.groups or ())
         for fault in self._faults.values():
             for name, others in list(fault.peers.items()):
                 if across:
@@ -148,10 +157,9 @@ class FaultyLinks:
                     fault.peers[name] = others - healed
 
 
-def describe_affected_traffic(record: TraceRecord) -> str:
+def describe_affected_traffic(record: NetworkPartitioned | LinkChanged) -> str:
     """Return a suffix naming the traffic that a network fault affects, or "" for all traffic."""
-    kinds = record.get("only", ())
-    return f" for {' and '.join(kinds)} traffic" if kinds else ""
+    return f" for {' and '.join(record.only)} traffic" if record.only else ""
 
 
 def _map_nodes_to_other_groups(groups: Sequence[str]) -> dict[str, frozenset[str]]:

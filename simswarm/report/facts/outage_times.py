@@ -9,30 +9,32 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import OUTSIDE, list_flow_names
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import FaultBegan
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
+from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
 from simswarm.worlds.sim.traffic.requests import TIMED_OUT
 
-_FAULT_KINDS = ("event", "fault.begin")
-OUTAGE_KINDS = ("traffic.state", "request.failed", *_FAULT_KINDS)
-"""The kinds of trace records that must be passed to `OutageDater.on_record`."""
+OutageRecord: TypeAlias = FlowStateChanged | RequestFailed | EventFired | FaultBegan
+"""The records that must be passed to `OutageDater.on_record`."""
 
 
 class OutageChange(NamedTuple):
     """A `traffic.state` record, and the time at which to report it."""
 
     at: Instant
-    record: TraceRecord
+    record: FlowStateChanged
 
 
 @dataclass(slots=True)
 class _Outage:
     detected: Instant
-    undated: TraceRecord | None = None
+    undated: FlowStateChanged | None = None
     """The `failing` record whose `request.failed` record hasn't arrived yet."""
     last_sent: Instant = 0
     """The latest send time of a failed request."""
@@ -52,25 +54,26 @@ class OutageDater:
 
     def on_record(self, record: TraceRecord) -> OutageChange | None:
         """Process one record, and return the change whose time is now known, if there is one."""
-        if record.kind in _FAULT_KINDS:
-            self._fault_times.append(record.t_ns)
-        elif record.kind == "request.failed":
-            return self._on_failed_request(record)
-        elif record.kind == "traffic.state":
-            if record.get("state") == "ok":
+        match record:
+            case RequestFailed():
+                return self._on_failed_request(record)
+            case FlowStateChanged(state="ok"):
                 return OutageChange(self._date_recovery(record), record)
-            self._outages.setdefault(record.get("flow"), _Outage(record.t_ns)).undated = record
+            case FlowStateChanged():
+                self._outages.setdefault(record.flow, _Outage(record.t_ns)).undated = record
+            case EventFired() | FaultBegan():
+                self._fault_times.append(record.t_ns)
         return None
 
     def get_request_interval(self, flow: str) -> Duration:
         """Return the time between two requests of a flow, or 0 if the flow is unknown."""
         return self._flows[flow].rate.interval if flow in self._flows else 0
 
-    def _on_failed_request(self, record: TraceRecord) -> OutageChange | None:
-        outage = self._outages.get(record.get("flow"))
+    def _on_failed_request(self, record: RequestFailed) -> OutageChange | None:
+        outage = self._outages.get(record.flow)
         if outage is None:
             return None
-        sent = record.t_ns - round(record.get("duration") * SECOND)
+        sent = record.t_ns - round(record.duration * SECOND)
         outage.last_sent = max(outage.last_sent, sent)
         state = outage.undated
         outage.undated = None
@@ -78,7 +81,7 @@ class OutageDater:
             return None
         at = _get_recorded_time(state)
         # A request that was already open when a fault hit it must not fail before that fault.
-        if state.get("message") == TIMED_OUT and not self._has_fault_between(sent, at):
+        if state.message == TIMED_OUT and not self._has_fault_between(sent, at):
             at = sent
         outage.last_change = max(outage.last_change, at)
         return OutageChange(at, state)
@@ -86,11 +89,11 @@ class OutageDater:
     def _has_fault_between(self, start: Instant, end: Instant) -> bool:
         return bisect_right(self._fault_times, start) < bisect_right(self._fault_times, end)
 
-    def _date_recovery(self, record: TraceRecord) -> Instant:
+    def _date_recovery(self, record: FlowStateChanged) -> Instant:
         """Return the send time of the request that followed the last failed one."""
         recorded = _get_recorded_time(record)
-        outage = self._outages.pop(record.get("flow"), None)
-        flow = self._flows.get(record.get("flow"))
+        outage = self._outages.pop(record.flow, None)
+        flow = self._flows.get(record.flow)
         if outage is None or flow is None:
             return recorded
         next_sent = outage.last_sent + flow.rate.interval
@@ -101,6 +104,5 @@ class OutageDater:
         return max(min(next_sent, recorded), outage.last_change)
 
 
-def _get_recorded_time(record: TraceRecord) -> Instant:
-    age: float = record.get("age")
-    return record.t_ns - round(age * SECOND)
+def _get_recorded_time(record: FlowStateChanged) -> Instant:
+    return record.t_ns - round(record.age * SECOND)

@@ -6,12 +6,16 @@ Only the trace is used, so a link that is merely slow or lossy counts as working
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from typing import TypeAlias
 
 from simswarm.report.facts.history import RunHistory
-from simswarm.report.facts.links import LINK_KINDS, FaultyLinks
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.report.facts.links import FaultyLinks, LinkRecord
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed, ProcessPaused
+from simswarm.swarm.base.trace.nodes import NodeFailed
+from simswarm.swarm.base.trace.record import TraceRecord
 
-_OUTAGE_KINDS = ("process.crash", "process.pause", "node.failed")
+_Outage: TypeAlias = ProcessCrashed | ProcessPaused | NodeFailed
 
 
 class QuorumTracker:
@@ -25,9 +29,9 @@ class QuorumTracker:
 
     def on_record(self, record: TraceRecord) -> None:
         """Process a record, which the history must have processed already."""
-        if record.kind in LINK_KINDS:
+        if isinstance(record, LinkRecord):
             self._links.on_record(record)
-        elif record.kind == "raft.role":
+        elif isinstance(record, RaftRoleChanged):
             self._observed.add(record.node)
 
     def explain_stall(self, leader: str, voters: Collection[str]) -> str | None:
@@ -59,12 +63,12 @@ def find_lost_roles(records: Iterable[TraceRecord]) -> Iterator[str]:
     links = FaultyLinks()
     roles = history.current_roles
     for record in records:
-        if record.kind in LINK_KINDS:
+        if isinstance(record, LinkRecord):
             links.on_record(record)
             for leader in history.leaders:
                 if cut_off := sum(links.is_raft_blocked(node, leader) for node in roles):
                     yield "follower" if 2 * cut_off < len(roles) else "leader"
-        elif record.kind in _OUTAGE_KINDS and record.node in roles and record.t_ns >= 0:
+        elif isinstance(record, _Outage) and record.node in roles and record.t_ns >= 0:
             yield roles[record.node].role
         history.on_record(record)
     if any(span.role == "leader" and (span.end or 0) > 0 for span in history.roles):

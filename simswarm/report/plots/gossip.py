@@ -12,7 +12,7 @@ from simswarm.report.plots.canvas import Canvas
 from simswarm.report.plots.figure import COLOURS, Cell, Drawing, get_line_style
 from simswarm.report.plots.timeline import mark_events
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

@@ -12,7 +12,7 @@ from simswarm.report.plots.figure import Cell, Drawing
 from simswarm.report.plots.sample import Limit, draw_limits, format_bound
 from simswarm.report.plots.timeline import mark_events
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:

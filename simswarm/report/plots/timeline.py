@@ -22,7 +22,10 @@ from simswarm.report.plots.canvas import Canvas
 from simswarm.report.plots.figure import COLOURS, FAULT, Cell, Drawing
 from simswarm.report.sentences import describe_fault_span, truncate_to_one_line
 from simswarm.swarm.base.time import SECOND, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.nodes import ConfigDelivered
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded, EventFired, SwarmConverged
+from simswarm.swarm.base.trace.traffic import RequestFailed
 from simswarm.swarm.model.image_names import shorten_digest
 
 if TYPE_CHECKING:
@@ -177,9 +180,9 @@ def plot_failed_requests(
     mark_events(canvas, records, end)
     flows: dict[str, Counter[int]] = {}
     for record in records:
-        if record.kind == "request.failed":
-            sent = round(record.t - record.get("duration"), 6)
-            flows.setdefault(record.get("flow") or record.get("service"), Counter())[int(sent)] += 1
+        if isinstance(record, RequestFailed):
+            sent = round(record.t - record.duration, 6)
+            flows.setdefault(record.flow or record.service, Counter())[int(sent)] += 1
     for number, (flow, counts) in enumerate(sorted(flows.items())):
         seconds = sorted({0, end, *counts, *(second + 1 for second in counts)})
         heights = [counts[int(second)] for second in seconds]
@@ -216,7 +219,7 @@ def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> N
         instants = [t for t, _ in marks]
         whole_height = axes.get_xaxis_transform()
         axes.vlines(instants, 0, 1, "0.3", "dotted", linewidth=0.9, transform=whole_height)
-    has_waited = any(record.kind == "swarm.converged" for record in records)
+    has_waited = any(isinstance(record, SwarmConverged) for record in records)
     origin = "had converged" if has_waited else "was up"
     canvas.panels[-1].set_xlabel(f"seconds since the swarm {origin}")
     if not 0 < len(marks) <= MAX_LISTED:
@@ -261,16 +264,15 @@ def build_event_labels(
     marks: list[tuple[float, str]] = []
     last_event = -inf
     for record in records:
-        t = record.t
-        kind = record.kind
-        if kind == "event":
-            last_event = t
-            name = f"{record.get('id')}: " if record.get("id") else ""
-            marks.append((t, truncate_to_one_line(name + record.get("text"))))
-        elif kind == "call" and _CHANGES.search(record.get("method")) and not record.get("event"):
-            began = t - record.get("duration")
-            if began > last_event + 1e-6:
-                marks.append((began, truncate_to_one_line(record.get("method"))))
+        match record:
+            case EventFired():
+                last_event = record.t
+                name = f"{record.id}: " if record.id else ""
+                marks.append((record.t, truncate_to_one_line(name + record.text)))
+            case CallEnded() if _CHANGES.search(record.method) and not record.event:
+                began = record.t - record.duration
+                if began > last_event + 1e-6:
+                    marks.append((began, truncate_to_one_line(record.method)))
     event_times = {t for t, _ in marks}
     marks += [
         (fault.start / SECOND, truncate_to_one_line(describe_fault_span(fault)))
@@ -295,11 +297,10 @@ def find_exposure_spans(records: Iterable[TraceRecord], end: float) -> list[Expo
     spans = []
     for span in RunHistory(records).secrets:
         record = span.record
-        is_config = record.kind == "config.delivered"
-        name = f"{record.get('config')} (config)" if is_config else record.get("secret")
+        name = f"{record.config} (config)" if isinstance(record, ConfigDelivered) else record.secret
         start = max(record.t, 0.0)
         stop = end if span.end is None else max(span.end / 1e9, 0.0)
-        spans.append(ExposureSpan(name, record.node, start, stop, record.get("service")))
+        spans.append(ExposureSpan(name, record.node, start, stop, record.service))
     return sorted(spans)
 
 

@@ -26,7 +26,8 @@ from simswarm.report.story.lines import (
     Topic,
 )
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.base.words import join_names, plural
 
 MAX_GAP: Duration = 5 * SECOND
@@ -40,7 +41,7 @@ _Group = list[int]
 
 def condense_story(lines: Sequence[Line], records: Iterable[TraceRecord]) -> list[Line]:
     """Return the short form of a story, given the trace that the story tells."""
-    events = [record.t_ns for record in records if record.kind == "event"]
+    events = [record.t_ns for record in records if isinstance(record, EventFired)]
     kept = [line for line in lines if not isinstance(line.topic, LateReport)]
     failures, recoveries = _group_lines(kept, events, FlowFailure, FlowRecovery)
     _, restarts = _group_lines(kept, events, TaskExit, ServiceRecovery)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 
 
 class EndingNarrator:
@@ -14,15 +14,13 @@ class EndingNarrator:
         self._image_changes: defaultdict[str | None, set[str]] = defaultdict(set)
         """Event id → the texts of its image changes. Events without an id share one entry."""
 
-    def on_record(self, record: TraceRecord) -> str:
+    def on_record(self, record: EventFired) -> str:
         """Process an `event` record, and return the sentence for its end, or "" if it has none."""
-        id = record.get("id")
-        text = str(record.get("text"))
-        match record.get("action"), bool(record.get("undone")):
+        match record.action, record.undone:
             case "image", False:
-                self._image_changes[id].add(text)
+                self._image_changes[record.id].add(record.text)
             case "image", True:
-                texts = self._image_changes[id]
+                texts = self._image_changes[record.id]
                 return f"the change of {min(texts) if len(texts) == 1 else 'an image'} ends"
             case "replay", True:
                 return "the replay of old messages ends"

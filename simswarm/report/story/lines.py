@@ -54,6 +54,8 @@ class ServiceRecovery(Value, frozen=True):
 
 
 Topic: TypeAlias = FlowFailure | FlowRecovery | TaskExit | LateReport | ServiceRecovery
+Handler: TypeAlias = Callable[[], None]
+"""The call that adds the lines of one record. The story first adds the lines that are overdue."""
 
 
 @dataclass(slots=True)

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.consensus import MembershipAction, RaftMembershipChanged
 from simswarm.swarm.base.words import plural
 
 SetText = Callable[[str], None]
@@ -37,17 +37,16 @@ class MembershipNarrator:
             return []
         return [member for member, is_voter in self._votes.items() if is_voter]
 
-    def on_record(self, record: TraceRecord) -> None:
+    def on_record(self, record: RaftMembershipChanged) -> None:
         """Add a line for a member whose status has changed."""
-        subject = str(record.get("subject"))
-        action = str(record.get("action"))
-        if action == "add" and record.node == subject:
+        subject = record.subject
+        if record.action == "add" and record.node == subject:
             # Initial members announce themselves, again if they restart with an empty log.
             if record.t_ns == 0:
                 self._votes[subject] = True
             return
         before = dict(self._votes)
-        change = self._apply_change(subject, action)
+        change = self._apply_change(subject, record.action)
         if self._votes == before:  # A new leader may report its predecessor's last change again.
             return
         if record.t_ns != self._changed_at:
@@ -59,7 +58,7 @@ class MembershipNarrator:
         for set_text, text in self._lines:
             set_text(text + count)
 
-    def _apply_change(self, member: str, action: str) -> str:
+    def _apply_change(self, member: str, action: MembershipAction) -> str:
         """Update the status of a member, and describe the change."""
         match action:
             case "add":
@@ -72,7 +71,7 @@ class MembershipNarrator:
             case "demote":
                 self._votes[member] = False
                 return "has no vote in the new configuration"
-            case _:
+            case "remove":
                 self._votes.pop(member, None)
                 return "leaves the Raft group"
 

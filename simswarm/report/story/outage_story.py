@@ -22,7 +22,8 @@ from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import Flow, list_flow_names
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
 
 MIN_QUIET_TIME: Duration = SECOND
 """The shortest time without failures that is worth reporting for an outage that hasn't ended."""
@@ -67,7 +68,7 @@ class OutageNarrator:
         """Maps each flow to the numbers of failed requests in its current outage, by cause."""
         self._began: dict[str, Instant] = {}
         """Maps each flow to the start time of its current outage."""
-        self._last_failures: dict[str, TraceRecord] = {}
+        self._last_failures: dict[str, RequestFailed] = {}
         """Maps each flow to the latest `request.failed` record of its current outage."""
         self._recoveries: dict[str, _Recovery] = {}
         """Maps each flow without a current outage to the end of its last one."""
@@ -81,10 +82,10 @@ class OutageNarrator:
 
     def on_record(self, record: TraceRecord) -> None:
         """Process one record of any kind."""
-        if record.kind == "request.failed":
-            cause = describe_cause(record, self._history) or record.get("error")
-            self._failures[record.get("flow")][cause] += 1
-            self._last_failures[record.get("flow")] = record
+        if isinstance(record, RequestFailed):
+            cause = describe_cause(record, self._history) or record.error or ""
+            self._failures[record.flow][cause] += 1
+            self._last_failures[record.flow] = record
         if (change := self._dater.on_record(record)) is not None:
             self._report_change(change.record, change.at)
 
@@ -102,32 +103,32 @@ class OutageNarrator:
                 self._writer.add_line(end, f"{text}, but a recovery isn't confirmed", "")
         self._last_failures.clear()
 
-    def _report_change(self, record: TraceRecord, since: Instant) -> None:
+    def _report_change(self, record: FlowStateChanged, since: Instant) -> None:
         """Add a story line when an outage starts, gains a new cause, or ends."""
-        flow = record.get("flow")
+        flow = record.flow
         self._began.setdefault(flow, since)
-        if record.get("state") == "ok":
+        if record.state == "ok":
             self._report_recovery(record, since)
             return
-        error = record.get("message")
+        error = record.message or ""
         cause = describe_cause(record, self._history) or error
         self._resume_after_chance_gap(flow, cause, since)
         reported = self._reported_causes[flow]
         if cause not in reported:
             reported.append(cause)
             why = error if cause == error else f"{cause} ({reword_error(error)})"
-            if record.get("culprit") == "balancer":
-                why = describe_dropped_nodes(self._scenario, flow, record.get("service"))
+            if record.culprit == "balancer":
+                why = describe_dropped_nodes(self._scenario, flow, record.service)
             text = f"{self._describe_flow(record)} fail: {why}"
             self._writer.add_line(since, text, "", topic=FlowFailure(flow, reword_error(cause)))
 
-    def _report_recovery(self, record: TraceRecord, at: Instant) -> None:
-        flow = record.get("flow")
+    def _report_recovery(self, record: FlowStateChanged, at: Instant) -> None:
+        flow = record.flow
         began = self._began.pop(flow)
         reported = self._reported_causes.pop(flow, [])
         failed_earlier, resumed = self._before_gap.pop(flow, (0, began))
-        failed = failed_earlier + record.get("failed")
-        duration = (resumed - began) / SECOND + record.get("duration")
+        failed = failed_earlier + (record.failed or 0)
+        duration = (resumed - began) / SECOND + (record.duration or 0)
         summary = _describe_failed_requests(failed, duration, at - began)
         failures = self._failures.pop(flow, Counter())
         if failures and reported:
@@ -152,10 +153,10 @@ class OutageNarrator:
             self._failures[flow].update(last.failures)
             self._reported_causes[flow] = [*last.reported_causes, cause]
 
-    def _describe_flow(self, record: TraceRecord) -> str:
+    def _describe_flow(self, record: FlowStateChanged | RequestFailed) -> str:
         """Return a readable name for a traffic flow, such as `requests to web via vip`."""
-        flow = str(record.get("flow"))
-        service = record.get("service")
+        flow = record.flow
+        service = record.service
         if flow in self._unnamed_flows:
             return self._unnamed_flows[flow]
         if flow == service:

@@ -6,9 +6,18 @@ still reported by the rest of the story.
 
 from __future__ import annotations
 
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import (
+    AvailabilityName,
+    NodeAvailabilityChanged,
+    NodeStateChanged,
+)
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.faults import PowerSwitched, ProcessCrashed, ProcessRestarted
+from simswarm.swarm.base.trace.gossip import MemberStateChanged
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import PatchAdvanced
 
-_AVAILABILITY = {
+_AVAILABILITY: dict[AvailabilityName, str] = {
     "active": "accepts tasks again",
     "pause": "is paused again",
     "drain": "stays drained",
@@ -22,40 +31,40 @@ class PatchNarrator:
         self.nodes: set[str] = set()
         self._shutting_down: set[str] = set()
 
-    def describe_step(self, record: TraceRecord) -> str:
+    def describe_step(self, record: PatchAdvanced) -> str:
         """Return the sentence for a `patch.step` record, or an empty string if it needs none."""
         node = record.node
-        match record.get("step"):
+        match record.step:
             case "drain":
                 self.nodes.add(node)
                 return f"patch: {node} is drained"
             case "shutdown":
                 self._shutting_down.add(node)
-                downtime = record.get("down")
+                downtime = record.down or 0
                 return f"patch: {node} has no tasks left, and is powered off for {downtime:g} s"
             case "back":
                 self._shutting_down.discard(node)
-                return f"patch: {node} is back and {_AVAILABILITY[record.get('availability')]}"
+                return f"patch: {node} is back and {_AVAILABILITY[record.availability or 'active']}"
             case "skipped":
-                return f"patch: {node} is {record.get('message')}, and is skipped"
+                return f"patch: {node} is {record.message}, and is skipped"
             case "complete":
                 return "the patch is complete"
             case "done" | "stopped":
                 self.nodes.discard(node)
                 self._shutting_down.discard(node)
-        return str(record.get("message", ""))
+        return record.message or ""
 
     def is_redundant(self, record: TraceRecord) -> bool:
         """Return True if a record is a routine effect of patching that needs no line of its own."""
-        match record.kind:
-            case "process.crash":
-                return record.node in self.nodes and record.get("reason") == "shutdown"
-            case "process.power":
-                return record.node in self._shutting_down and bool(record.get("on"))
-            case "process.restart" | "raft.role":
-                return record.node in self._shutting_down and record.get("role", None) != "leader"
-            case "node.state":
-                return record.get("subject") in self._shutting_down
-            case "node.availability" | "gossip.member":
-                return record.get("subject") in self.nodes
+        match record:
+            case ProcessCrashed(reason="shutdown"):
+                return record.node in self.nodes
+            case RaftRoleChanged(role="leader"):
+                return False
+            case PowerSwitched(on=True) | ProcessRestarted() | RaftRoleChanged():
+                return record.node in self._shutting_down
+            case NodeStateChanged():
+                return record.subject in self._shutting_down
+            case NodeAvailabilityChanged() | MemberStateChanged():
+                return record.subject in self.nodes
         return False

@@ -3,12 +3,27 @@
 from __future__ import annotations
 
 from simswarm.report.facts.history import RunHistory
-from simswarm.report.facts.links import LINK_KINDS, FaultyLinks
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.report.facts.links import FaultyLinks
+from simswarm.swarm.base.trace.committed import NodeStateChanged
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.faults import (
+    LinkChanged,
+    NetworkHealed,
+    NetworkPartitioned,
+    ProcessCrashed,
+    ProcessPaused,
+    RoutesChanged,
+)
+from simswarm.swarm.base.trace.nodes import (
+    CertificateExpired,
+    NodeFailed,
+    NodeLeft,
+    NodeLocked,
+    NodeStopping,
+    SessionChanged,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.manager.dispatcher.dispatcher import UNKNOWN_HEARTBEAT_FAILURE
-
-_EXCLUSIONS = ("node.left", "node.failed", "node.locked", "node.certificate")
-"""The kinds of records after which a node can't register, although its dockerd runs."""
 
 
 class RegistrationNarrator:
@@ -26,33 +41,35 @@ class RegistrationNarrator:
 
     def on_record(self, record: TraceRecord) -> None:
         """Process a record, which the history must have processed already."""
-        match record.kind:
-            case "raft.role" if record.get("role") == "leader":
+        match record:
+            case RaftRoleChanged(role="leader"):
                 self._leader = record.node
                 self._hindered.clear()
-            case "agent.session" if record.get("to") == "open":
+            case SessionChanged(to="open"):
                 self._excluded.discard(record.node)
                 return
-            case "node.stopping":
+            case NodeStopping():
                 self._stopping.add(record.node)
-            case "process.crash" | "process.pause":
+            case ProcessCrashed(lose="disk"):
                 self._stopping.discard(record.node)
-                if record.get("lose", None) == "disk":
-                    self._excluded.add(record.node)
-            case kind if kind in _EXCLUSIONS:
                 self._excluded.add(record.node)
-            case kind if kind in LINK_KINDS:
+            case ProcessCrashed() | ProcessPaused():
+                self._stopping.discard(record.node)
+            case NodeLeft() | NodeFailed() | NodeLocked() | CertificateExpired():
+                # The node can't register, although its dockerd runs.
+                self._excluded.add(record.node)
+            case NetworkPartitioned() | LinkChanged() | NetworkHealed() | RoutesChanged():
                 self._links.on_record(record)
             case _:
                 return
         faulty_peers = self._links.find_faulty_peers(self._leader)
         self._hindered.update(self._history.outages, self._stopping, self._excluded, faulty_peers)
 
-    def explain_down(self, record: TraceRecord) -> str | None:
+    def explain_down(self, record: NodeStateChanged) -> str | None:
         """Explain the `node.state` record of a node that is down, if it was only late."""
-        node = record.get("subject")
+        node = record.subject
         if (
-            record.get("message") != UNKNOWN_HEARTBEAT_FAILURE
+            record.message != UNKNOWN_HEARTBEAT_FAILURE
             or self._history.is_about_old_node(record)
             or not self._hindered.isdisjoint((node, self._leader))
         ):

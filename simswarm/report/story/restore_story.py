@@ -4,36 +4,34 @@ from __future__ import annotations
 
 from simswarm.report.facts.history import RunHistory
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.consensus import ChangeLost, StoreRestored
 from simswarm.swarm.base.words import join_names, plural
 
 
-def describe_restored_state(record: TraceRecord) -> str:
+def describe_restored_state(record: StoreRestored) -> str:
     """Describe a `store.restored` record."""
-    time = f"{record.get('time') / SECOND:.1f} s"
-    if time == f"{record.get('taken') / SECOND:.1f} s":
+    time = f"{record.time / SECOND:.1f} s"
+    if time == f"{record.taken / SECOND:.1f} s":
         return f"the swarm is back at the state of {time}"
-    if record.get("time") < record.get("taken"):
+    if record.time < record.taken:
         return f"the swarm is back at the state before {time}: the backup lacks later changes"
     return f"the swarm has the state of {time}: {record.node} has caught up since its restore"
 
 
-def describe_lost_change(record: TraceRecord, history: RunHistory) -> str:
+def describe_lost_change(record: ChangeLost, history: RunHistory) -> str:
     """Describe a `store.lost` record."""
-    kind = record.get("type")
-    name = record.get("subject")
-    subject = name if kind in ("service", "node") else f"the {kind} {name}"
-    if record.get("action") == "remove":
+    kind = record.type
+    subject = record.subject if kind in ("service", "node") else f"the {kind} {record.subject}"
+    if record.action == "remove":
         return f"{subject} is {'listed again' if kind == 'node' else 'back'}: its removal is lost"
-    if record.get("action") == "create":
+    if record.action == "create":
         if kind == "node":
-            return _describe_unknown_node(name, history)
+            return _describe_unknown_node(record.subject, history)
         return f"{subject} is gone: its creation is lost"
-    settings = record.get("settings")
     if kind == "cluster":
         subject = "the swarm's settings"
-    text = f"changes to {subject} are lost: {join_names(settings)}"
-    if "root CA" in settings:
+    text = f"changes to {subject} are lost: {join_names(record.settings)}"
+    if "root CA" in record.settings:
         text += "; a node that trusts only the newer root must leave and join again"
     return text
 

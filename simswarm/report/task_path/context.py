@@ -5,12 +5,25 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 from itertools import pairwise
+from typing import Literal, TypeAlias
 
 from simswarm.docker.units import truncate_with_ellipsis
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.task_path.path import PathStep, TaskPath
 from simswarm.swarm.base.time import MICROSECOND, SECOND, Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.committed import (
+    NodeAvailabilityChanged,
+    NodeRemoved,
+    NodeStateChanged,
+    NodeStateName,
+    ServiceSpecChanged,
+    UpdateStateChanged,
+    UpdateStateName,
+)
+from simswarm.swarm.base.trace.consensus import NewClusterForced
+from simswarm.swarm.base.trace.faults import ProcessPaused
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
 
@@ -19,21 +32,23 @@ _SERVICE_WRITE = re.compile(
     r"\bservice (create|update|scale|rollback)\b|\bstack (deploy|up)\b|\bPOST \S*/services/"
 )
 _MAX_REQUEST_LENGTH = 120
-_COMMITTED_KINDS = (
-    "service.spec",
-    "service.update",
-    "node.state",
-    "node.removed",
-    "node.availability",
+
+_Change: TypeAlias = (
+    ServiceSpecChanged
+    | UpdateStateChanged
+    | NodeStateChanged
+    | NodeRemoved
+    | NodeAvailabilityChanged
 )
+_NodeState: TypeAlias = NodeStateName | Literal["removed"]
 
 
 @dataclass
 class SpecChange:
     """A stored version of a service's spec, and the request that caused it."""
 
-    record: TraceRecord
-    calls: list[TraceRecord] = field(default_factory=list)
+    record: ServiceSpecChanged
+    calls: list[CallEnded] = field(default_factory=list)
     """The calls that may have caused the change. A call is recorded only when it has ended."""
     is_call_certain: bool = False
     is_automatic_rollback: bool = False
@@ -43,17 +58,16 @@ class SpecChange:
     def build_step(self) -> PathStep:
         """Return the first step of a task that was created from this spec."""
         record = self.record
-        mode = record.get("mode")
-        replicas = record.get("replicas")
-        image = record.get("image")
-        count = mode if mode != "replicated" else plural(replicas, "replica")
-        spec = f"service {record.get('service')} ({count}, {shorten_digest(image)})"
-        text = f"began a new run of {spec}" if record.get("action") == "rerun" else f"stored {spec}"
+        count = (
+            plural(record.replicas or 0, "replica") if record.mode == "replicated" else record.mode
+        )
+        spec = f"service {record.service} ({count}, {shorten_digest(record.image)})"
+        text = f"began a new run of {spec}" if record.action == "rerun" else f"stored {spec}"
         if self.is_automatic_rollback:
             text = f"no request; an automatic rollback restored {spec}"
         elif len(self.calls) == 1:
             call = self.calls[0]
-            request = " ".join(_HOST_FLAG.sub("", call.get("method")).split())
+            request = " ".join(_HOST_FLAG.sub("", call.method).split())
             request = truncate_with_ellipsis(request, _MAX_REQUEST_LENGTH)
             forwarded = "" if call.node == record.node else f", forwarded by {call.node},"
             text = f"accepted `{request}`{forwarded} and {text}"
@@ -61,11 +75,11 @@ class SpecChange:
 
     def is_named_by(self, request: str) -> bool:
         """Return True if a command line refers to this service, or to its stack."""
-        service = self.record.get("service")
+        service = self.record.service
         words = re.split(r"[\s=]+", request)
         if words[:1] == ["stack"]:
             return any(service.startswith(f"{word}_") for word in words[2:])
-        if self.record.get("action") == "create":
+        if self.record.action == "create":
             return ("--name", service) in pairwise(words)
         return "create" not in words[:2] and service in words
 
@@ -78,13 +92,13 @@ class SwarmContext:
         """The current spec of each service."""
         self.history = RunHistory()
         self._changes: list[SpecChange] = []
-        self._committed: list[TraceRecord] = []
+        self._committed: list[_Change] = []
         """The changes of services and nodes, kept because a forced new cluster may lose some."""
-        self._updates: dict[str, str | None] = {}
+        self._updates: dict[str, UpdateStateName | None] = {}
         self._joined_at: dict[str, Instant] = {}
         """The time at which each machine's current node object was created."""
-        self._node_states: dict[str, str] = {}
-        self._old_node_states: dict[str, str] = {}
+        self._node_states: dict[str, _NodeState] = {}
+        self._old_node_states: dict[str, _NodeState] = {}
         """The state of the previous node object of each machine that has joined again."""
         self._drained: set[str] = set()
 
@@ -92,20 +106,21 @@ class SwarmContext:
         """Update the state with the next record of the trace."""
         self.history.on_record(record)
         if self.history.is_about_old_node(record):
-            if record.kind in ("node.state", "node.removed"):
-                self._old_node_states[record.get("subject")] = record.get("to", "removed")
-            return
-        if record.kind in _COMMITTED_KINDS:
+            if isinstance(record, NodeStateChanged):
+                self._old_node_states[record.subject] = record.to
+            elif isinstance(record, NodeRemoved):
+                self._old_node_states[record.subject] = "removed"
+        elif isinstance(record, _Change):
             self._committed.append(record)
             self._on_committed_change(record)
-        elif record.kind == FORCED_NEW_CLUSTER:
-            self._discard_changes_after(record.get("index"))
-        elif record.kind == "call" and _SERVICE_WRITE.search(record.get("method")):
+        elif isinstance(record, NewClusterForced):
+            self._discard_changes_after(record.index)
+        elif isinstance(record, CallEnded) and _SERVICE_WRITE.search(record.method):
             self._on_call(record)
 
     def _discard_changes_after(self, index: int) -> None:
         """Rebuild the services and nodes from the changes up to Raft index `index`."""
-        while self._committed and (self._committed[-1].get("index") or 0) > index:
+        while self._committed and self._committed[-1].index > index:
             self._committed.pop()
         changes = self._changes
         self._changes = []
@@ -119,54 +134,52 @@ class SwarmContext:
         # The original objects also know their requests.
         self._changes = changes[: len(self._changes)]
         for change in self._changes:
-            if (service := change.record.get("service")) in self.specs:
+            if (service := change.record.service) in self.specs:
                 self.specs[service] = change
 
-    def _on_committed_change(self, record: TraceRecord) -> None:
-        match record.kind:
-            case "service.spec" if record.get("action") == "remove":
-                self.specs.pop(record.get("service"), None)
-                self._updates.pop(record.get("service"), None)
-            case "service.spec":
-                self.specs[record.get("service")] = change = SpecChange(record)
+    def _on_committed_change(self, record: _Change) -> None:
+        match record:
+            case ServiceSpecChanged(action="remove"):
+                self.specs.pop(record.service, None)
+                self._updates.pop(record.service, None)
+            case ServiceSpecChanged():
+                self.specs[record.service] = change = SpecChange(record)
                 self._changes.append(change)
-            case "service.update":
+            case UpdateStateChanged():
                 self._on_update_state(record)
-            case "node.state":
-                subject = record.get("subject")
-                if record.get("from") is None:
+            case NodeStateChanged():
+                subject = record.subject
+                if record.previous is None:
                     self._joined_at[subject] = record.t_ns
-                    self._old_node_states[subject] = self._node_states.get(subject, "")
-                self._node_states[subject] = record.get("to")
-            case "node.removed":
-                self._node_states[record.get("subject")] = "removed"
-            case "node.availability" if record.get("to") == "drain":
-                self._drained.add(record.get("subject"))
-            case "node.availability":
-                self._drained.discard(record.get("subject"))
+                    self._old_node_states[subject] = self._node_states.get(subject, "unknown")
+                self._node_states[subject] = record.to
+            case NodeRemoved():
+                self._node_states[record.subject] = "removed"
+            case NodeAvailabilityChanged(to="drain"):
+                self._drained.add(record.subject)
+            case NodeAvailabilityChanged():
+                self._drained.discard(record.subject)
 
-    def _on_update_state(self, record: TraceRecord) -> None:
-        service = record.get("service")
-        self._updates[service] = record.get("to")
+    def _on_update_state(self, record: UpdateStateChanged) -> None:
+        service = record.service
+        self._updates[service] = record.to
         change = self.specs.get(service)
-        if change is not None and change.record.get("index") == record.get("index"):
-            is_requested = "manually" in record.get("message")
-            change.is_automatic_rollback = (
-                record.get("to") == "rollback_started" and not is_requested
-            )
+        if change is not None and change.record.index == record.index:
+            is_requested = "manually" in record.message
+            change.is_automatic_rollback = record.to == "rollback_started" and not is_requested
 
-    def _on_call(self, call: TraceRecord) -> None:
+    def _on_call(self, call: CallEnded) -> None:
         """Attribute the spec changes during a call to that call.
 
         Calls can overlap. A call that names a service caused that service's change. Any other call
         is only a candidate, and is shown if there is no second candidate.
         """
-        request = call.get("method")
+        request = call.method
         # A stack deploy can fail after it has changed some of its services.
-        if call.get("error") and not request.startswith("stack"):
+        if call.error and not request.startswith("stack"):
             return
         # The margin covers the rounding of `duration`.
-        start = call.t_ns - round(call.get("duration") * SECOND) - MICROSECOND
+        start = call.t_ns - round(call.duration * SECOND) - MICROSECOND
         during = []
         for change in reversed(self._changes):
             if change.record.t_ns < start:
@@ -194,7 +207,7 @@ class SwarmContext:
         outage = self.history.outages.get(node)
         if outage is None:
             return None
-        is_paused = outage.kind == "process.pause"
+        is_paused = isinstance(outage, ProcessPaused)
         return f"{node} is paused" if is_paused else f"Docker isn't running on {node}"
 
     def describe_missing_session(self, node: str) -> str | None:
@@ -208,8 +221,8 @@ class SwarmContext:
         spec = self.specs.get(path.service)
         if spec is None:
             return "the service was removed"
-        if path.desired == "remove" and spec.record.get("mode") == "replicated":
-            return f"the service was scaled to {plural(spec.record.get('replicas'), 'replica')}"
+        if path.desired == "remove" and spec.record.mode == "replicated":
+            return f"the service was scaled to {plural(spec.record.replicas or 0, 'replica')}"
         if path.has_ended and path.state != "shutdown":
             cause = "" if path.oom_kill is None else f" ({path.oom_kill})"
             return f"it ended in the state {path.state}{cause}"

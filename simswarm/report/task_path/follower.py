@@ -26,15 +26,46 @@ from simswarm.report.task_path.path import (
 )
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.committed import (
+    AddressesAllocated,
+    ServiceSpecChanged,
+    TaskMessageChanged,
+    TaskRecord,
+    TaskRemoved,
+    TaskStateChanged,
+    TaskStateName,
+)
+from simswarm.swarm.base.trace.consensus import NewClusterForced, RaftRoleChanged
+from simswarm.swarm.base.trace.containers import (
+    ContainerChanged,
+    ContainerOutOfMemory,
+    ContainerRecord,
+    HealthChanged,
+)
+from simswarm.swarm.base.trace.faults import (
+    ProcessCrashed,
+    ProcessPaused,
+    ProcessRestarted,
+    ProcessResumed,
+)
+from simswarm.swarm.base.trace.nodes import (
+    ManagerSwitched,
+    NodeChosen,
+    PullRequested,
+    SessionChanged,
+    TaskAwaitsVolumes,
+    TasksAccepted,
+    TasksDispatched,
+    TaskUnbound,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.traffic import HealthCheckStarved
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
 
 _MIN_ID_PREFIX = 4
 """A shorter reference is more likely to be a mistyped name than the beginning of an id."""
 _MAX_LISTED_NAMES = 30
-_LEADER_KINDS = ("raft.role", "node.manager", "process.crash", "process.pause", "process.resume")
-_NODE_KINDS = ("process.restart", "agent.session")
 _UNBOUND = (
     "a write to the task interrupted the wait for its health check (moby#35508): the task stays "
     "out of DNS and the load balancer until it is replaced, as by `service update --force`"
@@ -50,8 +81,8 @@ class _Undo(NamedTuple):
     log_index: int
     path: TaskPath
     is_creation: bool
-    state: str
-    desired: str
+    state: TaskStateName
+    desired: TaskStateName
     node: str
     reached: int
 
@@ -68,7 +99,7 @@ class TaskPaths:
         """The task that was last marked for shutdown in each slot, with the Raft index."""
         self._addresses: dict[str, Sequence[str]] = {}
         """The allocated addresses of the tasks that are about to become pending."""
-        self._choices: dict[str, TraceRecord] = {}
+        self._choices: dict[str, NodeChosen] = {}
         """The scheduler's choices that aren't committed yet."""
         self._obstacles: dict[str, tuple[Component, str]] = {}
         """The recorded reason why a task is waiting, and the component to which it applies."""
@@ -114,38 +145,51 @@ class TaskPaths:
     def on_record(self, record: TraceRecord) -> None:
         """Extend the paths with the next record of the trace."""
         self._context.on_record(record)
-        kind = record.kind
-        is_creation = kind == "task.state" and record.get("task") not in self.paths
-        if is_creation:
-            self._create_path(record)
-        if kind in ("task.state", "task.removed") and record.get("task") in self.paths:
-            path = self.paths[record.get("task")]
-            index = record.get("index", None) or 0
-            self._undo.append(
-                _Undo(index, path, is_creation, path.state, path.desired, path.node, path.reached)
-            )
-        if kind == FORCED_NEW_CLUSTER:
-            self._discard_changes_after(record)
-        if kind == "allocator.addresses":
-            self._addresses[record.get("task")] = record.get("addresses")
-        if kind == "service.spec" and record.get("action") == "update":
-            for path in list(self._waiting.values()):
-                if path.service == record.get("service") and not path.node:
-                    self._outdated.add(path.id)
+        match record:
+            case TaskStateChanged() if record.task not in self.paths:
+                self._create_path(record)
+                self._save_state(record, is_creation=True)
+            case TaskStateChanged() | TaskRemoved() if record.task in self.paths:
+                self._save_state(record, is_creation=False)
+            case AddressesAllocated():
+                self._addresses[record.task] = record.addresses
+            case NewClusterForced():
+                self._discard_changes_after(record)
+            case ServiceSpecChanged(action="update"):
+                for path in list(self._waiting.values()):
+                    if path.service == record.service and not path.node:
+                        self._outdated.add(path.id)
+                        self._update_progress(path, record.t_ns)
+            case (
+                RaftRoleChanged()
+                | ManagerSwitched()
+                | ProcessCrashed()
+                | ProcessPaused()
+                | ProcessResumed()
+            ):
+                # The swarm may have gained or lost its leader.
+                for path in list(self._waiting.values()):
                     self._update_progress(path, record.t_ns)
-        if kind in _LEADER_KINDS or kind in _NODE_KINDS:
-            for path in list(self._waiting.values()):
-                if kind in _LEADER_KINDS or path.node == record.node:
-                    self._update_progress(path, record.t_ns)
-        is_batch = kind in ("dispatcher.sent", "worker.accepted")
-        for task_id in record.get("tasks") if is_batch else (record.get("task", None),):
+            case ProcessRestarted() | SessionChanged():
+                for path in list(self._waiting.values()):
+                    if path.node == record.node:
+                        self._update_progress(path, record.t_ns)
+        for task_id in _list_task_ids(record):
             if task_id in self.paths:
                 self._on_task_record(self.paths[task_id], record)
 
-    def _discard_changes_after(self, forced: TraceRecord) -> None:
+    def _save_state(self, change: TaskStateChanged | TaskRemoved, *, is_creation: bool) -> None:
+        path = self.paths[change.task]
+        self._undo.append(
+            _Undo(
+                change.index, path, is_creation, path.state, path.desired, path.node, path.reached
+            )
+        )
+
+    def _discard_changes_after(self, forced: NewClusterForced) -> None:
         """Return each task to the state that the manager of a forced new cluster knows."""
         oldest: dict[str, _Undo] = {}
-        while self._undo and self._undo[-1].log_index > forced.get("index"):
+        while self._undo and self._undo[-1].log_index > forced.index:
             undo = self._undo.pop()
             oldest[undo.path.id] = undo
         for undo in oldest.values():
@@ -171,57 +215,56 @@ class TaskPaths:
         }
 
     def _on_task_record(self, path: TaskPath, record: TraceRecord) -> None:
-        match record.kind:
-            case "task.state":
+        match record:
+            case TaskStateChanged():
                 self._on_state(path, record)
-            case "task.message" if path.state == "pending" and record.get("error"):
-                self._obstacles[path.id] = "scheduler", record.get("error")
+            case TaskMessageChanged() if path.state == "pending" and record.error:
+                self._obstacles[path.id] = "scheduler", record.error
                 self._unschedulable_since.setdefault(path.id, record.t_ns)
-            case "task.removed":
+            case TaskRemoved():
                 path.is_deleted = True
                 _add_remark(path, record, "orchestrator", "the task reaper deleted the task")
-            case "scheduler.choice":
+            case NodeChosen():
                 self._choices[path.id] = record
-            case "dispatcher.sent":
+            case TasksDispatched():
                 again = " again" if path.reached > COMPONENTS.index("dispatcher") else ""
                 _advance(path, record, "dispatcher", f"sent the task to {path.node}{again}")
-            case "worker.accepted":
+            case TasksAccepted():
                 _advance(path, record, "worker", "accepted the task and saved it to its database")
-            case "worker.pull":
-                text = f"began to pull the image {shorten_digest(record.get('image'))}"
+            case PullRequested():
+                text = f"began to pull the image {shorten_digest(record.image)}"
                 # An update of the task interrupts the wait for the pull, which is then repeated.
                 if all(step.text != text for step in path.steps):
                     _advance(path, record, "executor", text)
                 self._obstacles[path.id] = "executor", "the image is being pulled"
-            case "task.awaits" if record.get("volumes"):
-                self._obstacles[path.id] = "executor", f"waits for volume {record.get('volumes')}"
-            case "task.awaits":
+            case TaskAwaitsVolumes() if record.volumes:
+                self._obstacles[path.id] = "executor", f"waits for volume {record.volumes}"
+            case TaskAwaitsVolumes():
                 self._obstacles.pop(path.id, None)
-            case "task.unbound":
+            case TaskUnbound():
                 _advance(path, record, "executor", _UNBOUND, has_failed=True)
-            case "engine.container":
+            case ContainerChanged():
                 self._on_container(path, record)
-            case "application.overloaded":
+            case HealthCheckStarved():
                 _add_remark(path, record, "executor", describe_overload(record))
-            case "memory.kill":
+            case ContainerOutOfMemory():
                 path.oom_kill = describe_oom_kill(record)
                 _advance(path, record, "executor", path.oom_kill, has_failed=True)
-            case "engine.health":
+            case HealthChanged():
                 self._obstacles.pop(path.id, None)
-                is_healthy = record.get("healthy")
-                text = f"the container became {'healthy' if is_healthy else 'unhealthy'}"
-                _advance(path, record, "executor", text, has_failed=not is_healthy)
+                text = f"the container became {'healthy' if record.healthy else 'unhealthy'}"
+                _advance(path, record, "executor", text, has_failed=not record.healthy)
             case _:
                 return
         self._update_progress(path, record.t_ns)
 
-    def _create_path(self, record: TraceRecord) -> None:
+    def _create_path(self, record: TaskStateChanged) -> None:
         path = TaskPath(
-            id=record.get("task"),
-            service=record.get("service"),
-            slot=record.get("slot"),
-            node=record.get("assigned") or "",
-            desired=record.get("desired"),
+            id=record.task,
+            service=record.service,
+            slot=record.slot,
+            node=record.assigned or "",
+            desired=record.desired,
         )
         self.paths[path.id] = path
         spec = self._context.specs.get(path.service)
@@ -230,7 +273,7 @@ class TaskPaths:
             path.advance(spec.build_step())
         place = f"node {path.node}" if path.slot is None else f"slot {path.slot}"
         text = f"created the task for {place}"
-        if (old := self._find_replaced_task(path, record.get("index"))) is not None:
+        if (old := self._find_replaced_task(path, record.index)) is not None:
             text += f" to replace task {old.id[:SHORT_ID_LENGTH]}"
             text += _format_reason(self._context.find_reason_to_stop(old))
         elif spec is not None:
@@ -252,11 +295,11 @@ class TaskPaths:
             return None
         return old
 
-    def _on_state(self, path: TaskPath, record: TraceRecord) -> None:
-        was_preassigned = bool(path.node) and record.get("from") is not None
+    def _on_state(self, path: TaskPath, record: TaskStateChanged) -> None:
+        was_preassigned = bool(path.node) and record.previous is not None
         previous = path.state
-        path.state = record.get("to")
-        path.node = record.get("assigned") or ""
+        path.state = record.to
+        path.node = record.assigned or ""
         if previous == "new" and path.state == "pending":
             addresses = self._addresses.pop(path.id, ())
             _advance(path, record, "allocator", _describe_addresses(addresses))
@@ -264,24 +307,26 @@ class TaskPaths:
             self._on_scheduled(path, record, was_preassigned=was_preassigned)
         if path.state != previous and (path.state == "running" or path.has_ended):
             _add_outcome(path, record)
-        if path.desired != record.get("desired"):
-            path.desired = record.get("desired")
+        if path.desired != record.desired:
+            path.desired = record.desired
             text = f"set the desired state to {path.desired}"
             if not path.is_wanted:
                 text += _format_reason(self._context.find_reason_to_stop(path))
-                self._last_stopped[_get_slot_key(path)] = record.get("index"), path
+                self._last_stopped[_get_slot_key(path)] = record.index, path
             _add_remark(path, record, "orchestrator", text)
 
-    def _on_scheduled(self, path: TaskPath, record: TraceRecord, *, was_preassigned: bool) -> None:
+    def _on_scheduled(
+        self, path: TaskPath, record: TaskStateChanged, *, was_preassigned: bool
+    ) -> None:
         choice = self._choices.pop(path.id, None)
         since = self._unschedulable_since.pop(path.id, None)
         if not path.node or (was_preassigned and path.has_ended):
             return
         if was_preassigned:
             text = f"confirmed that the preassigned node {path.node} can run the task"
-        elif choice is not None and choice.get("subject") == path.node:
-            filters = ", ".join(choice.get("filters"))
-            text = f"chose {path.node}: {choice.get('message')}; filters: {filters}"
+        elif choice is not None and choice.subject == path.node:
+            filters = ", ".join(choice.filters)
+            text = f"chose {path.node}: {choice.message}; filters: {filters}"
         else:
             text = f"chose {path.node}"
         if since is not None and path.id in self._obstacles:
@@ -289,15 +334,15 @@ class TaskPaths:
             text += f"; the task had waited {format_span(record.t_ns - since)}: {obstacle}"
         _advance(path, record, "scheduler", text)
 
-    def _on_container(self, path: TaskPath, record: TraceRecord) -> None:
+    def _on_container(self, path: TaskPath, record: ContainerChanged) -> None:
         self._obstacles.pop(path.id, None)
         container = self._context.history.containers.get(path.id)
-        match record.get("action"):
+        match record.action:
             case "create":
                 _advance(path, record, "executor", "created the container")
             case "start":
                 _advance(path, record, "executor", "started the container")
-                if record.get("healthy") is False:
+                if record.healthy is False:
                     self._obstacles[path.id] = "executor", "the container isn't healthy yet"
             # A live engine that has restarted may report the end of a container again.
             case "die" if container is None or container.end != record.t_ns:
@@ -306,7 +351,7 @@ class TaskPaths:
                 text = f"the container is gone: {describe_crash(container.crash)}"
                 path.steps.append(PathStep(record.t_ns, "executor", "failed", record.node, text))
             case "die":
-                code = record.get("exit_code")
+                code = record.exit_code
                 text = f"the container exited with code {code}"
                 _advance(path, record, "executor", text, has_failed=bool(code) and path.is_wanted)
             case "remove":
@@ -350,6 +395,23 @@ class TaskPaths:
         return reason
 
 
+def _list_task_ids(record: TraceRecord) -> tuple[str, ...]:
+    """Return the tasks whose paths a record may extend."""
+    match record:
+        case (
+            TaskRecord()
+            | ContainerRecord()
+            | NodeChosen()
+            | PullRequested()
+            | TaskAwaitsVolumes()
+            | TaskUnbound()
+        ):
+            return (record.task,)
+        case TasksDispatched() | TasksAccepted():
+            return record.tasks
+    return ()
+
+
 def _advance(
     path: TaskPath,
     record: TraceRecord,
@@ -368,16 +430,16 @@ def _add_remark(path: TaskPath, record: TraceRecord, component: Component, text:
     path.steps.append(PathStep(record.t_ns, component, "done", record.node, text))
 
 
-def _add_outcome(path: TaskPath, record: TraceRecord) -> None:
+def _add_outcome(path: TaskPath, record: TaskStateChanged) -> None:
     """Add the step in which a task became running or ended, for the component that decided it."""
-    error = f": {record.get('error')}" if record.get("error") else ""
+    error = f": {record.error}" if record.error else ""
     status: Status = "failed" if path.state in ("failed", "rejected", "orphaned") else "done"
     component: Component
-    if "enforcer" in record.get("message"):
+    if "enforcer" in record.message:
         component = "orchestrator"
     elif path.state == "orphaned":
-        component = "API" if "deleted" in record.get("message") else "dispatcher"
-    elif path.state == "shutdown" and record.get("from") == "pending":
+        component = "API" if "deleted" in record.message else "dispatcher"
+    elif path.state == "shutdown" and record.previous == "pending":
         _advance(path, record, "scheduler", "set the state to shutdown without assigning a node")
         return
     else:
@@ -396,10 +458,10 @@ def _format_reason(reason: str | None) -> str:
     return "" if reason is None else f", because {reason}"
 
 
-def _describe_demand(spec: TraceRecord) -> str:
-    match spec.get("mode"):
+def _describe_demand(spec: ServiceSpecChanged) -> str:
+    match spec.mode:
         case "replicated":
-            return f"the service needs {plural(spec.get('replicas'), 'replica')}"
+            return f"the service needs {plural(spec.replicas or 0, 'replica')}"
         case "global":
             return "a global service needs a task on every eligible node"
         case "global-job":

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple, get_args
 
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.committed import TaskStateName
 
 Component = Literal[
     "API", "orchestrator", "allocator", "scheduler", "dispatcher", "worker", "executor"
@@ -21,7 +22,14 @@ Status = Literal["done", "failed", "unrecorded", "waiting", "unreached"]
 - `unreached`: the task ended before it reached the component.
 """
 
-_ENDED = ("complete", "shutdown", "failed", "rejected", "remove", "orphaned")
+_ENDED: tuple[TaskStateName, ...] = (
+    "complete",
+    "shutdown",
+    "failed",
+    "rejected",
+    "remove",
+    "orphaned",
+)
 
 
 class PathStep(NamedTuple):
@@ -69,8 +77,8 @@ class TaskPath:
     service: str
     slot: int | None
     node: str = ""
-    state: str = "new"
-    desired: str = ""
+    state: TaskStateName = "new"
+    desired: TaskStateName = "new"
     is_deleted: bool = False
     is_lost: bool = False
     """True if `--force-new-cluster` has discarded the task's creation."""

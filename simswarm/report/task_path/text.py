@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from simswarm.report.task_path.follower import TaskPaths
 from simswarm.report.task_path.path import COMPONENTS, PathStep, TaskPath
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 
 
 def explain_task_path(records: Iterable[TraceRecord], reference: str) -> list[str]:

@@ -28,7 +28,9 @@ from simswarm.scenario.programs.inference import (
 )
 from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerRecord
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
 
 
 class Box(NamedTuple):
@@ -165,10 +167,10 @@ def _find_failing_edges(
     dater = OutageDater(scenario)
     history = RunHistory()
     for record in records:
-        if record.kind.startswith("engine."):
+        if isinstance(record, ContainerRecord):
             history.on_record(record)
-        if record.kind == "request.failed":
-            sent = to_milliseconds(record.t_ns - round((record.get("duration") or 0) * SECOND))
+        elif isinstance(record, RequestFailed):
+            sent = to_milliseconds(record.t_ns - round(record.duration * SECOND))
             key = _get_flow_and_edge(record)
             last_failed[key] = max(sent, last_failed.get(key, sent))
         if (change := dater.on_record(record)) is None:
@@ -176,8 +178,8 @@ def _find_failing_edges(
         state = change.record
         since = to_milliseconds(change.at)
         flow, caller, callee = _get_flow_and_edge(state)
-        if state.get("state") == "failing":
-            cause = describe_cause(state, history) or state.get("message")
+        if state.state == "failing":
+            cause = describe_cause(state, history) or state.message or ""
             tracks.append([(since, FailingEdge(caller, callee, flow, cause))])
             broken[flow][caller, callee] = tracks[-1]
         else:
@@ -187,12 +189,11 @@ def _find_failing_edges(
     return tracks
 
 
-def _get_flow_and_edge(record: TraceRecord) -> tuple[str, Box, Box]:
+def _get_flow_and_edge(record: RequestFailed | FlowStateChanged) -> tuple[str, Box, Box]:
     """Return the flow, the caller and the callee that a record about failing requests names."""
-    service = record.get("service")
-    flow = record.get("flow") or service
-    caller = Box(record.get("caller")) if record.get("caller") else Box(flow, is_flow=True)
-    return flow, caller, Box(record.get("callee") or service)
+    flow = record.flow or record.service
+    caller = Box(record.caller) if record.caller else Box(flow, is_flow=True)
+    return flow, caller, Box(record.callee or record.service)
 
 
 def _assign_columns(edges: Sequence[Edge]) -> dict[Box, int]:

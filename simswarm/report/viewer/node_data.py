@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import defaultdict
 
 from simswarm.report.facts.left_data import LeftBehindDataFinder
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.nodes import TaskDataOpened, VolumeExisted
+from simswarm.swarm.base.trace.record import TraceRecord
 
 StoredData = tuple[tuple[str, str], ...]
 """The names of a node's volumes and directories, each with a warning or an empty string."""
@@ -22,12 +24,12 @@ class NodeData:
     def on_record(self, record: TraceRecord) -> dict[str, StoredData]:
         """Process the next record, and return the data of each node that it has affected."""
         left = self._finder.on_record(record)
-        match record.kind:
-            case "volume.existing":
-                names = [record.get("volume")]
-            case "task.data":
-                names = [*record.get("volumes", ()), *record.get("folders", ())]
-            case "process.crash" if record.get("lose") == "disk":
+        match record:
+            case VolumeExisted():
+                names = [record.volume]
+            case TaskDataOpened():
+                names = [*record.volumes, *record.folders]
+            case ProcessCrashed(lose="disk"):
                 self._warnings.pop(record.node, None)
                 return {record.node: ()}
             case _:

@@ -18,7 +18,7 @@ from html import escape
 from pathlib import Path
 
 from simswarm.files.userfiles import refuse_overwriting_inputs, write_file
-from simswarm.swarm.base.printable import printable
+from simswarm.printable import printable
 from simswarm.swarm.base.words import plural
 
 _ASSET_DIRECTORY = Path(__file__).parent / "assets"

@@ -13,7 +13,8 @@ from simswarm.report.viewer.page import Check, Heading
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.consensus import RaftLogChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.words import plural
 
 
@@ -36,7 +37,7 @@ class Recording:
     @property
     def has_raft_steps(self) -> bool:
         """True if the trace contains the Raft messages and log changes for a sequence diagram."""
-        return any(record.kind == "raft.log" for record in self.records)
+        return any(isinstance(record, RaftLogChanged) for record in self.records)
 
     @property
     def first_failure(self) -> Instant | None:

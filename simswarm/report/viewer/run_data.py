@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from simswarm.report.facts.history import FaultSpan, ServiceSeries
-from simswarm.report.facts.outage_times import OUTAGE_KINDS
+from simswarm.report.facts.outage_times import OutageRecord
 from simswarm.report.sentences import describe_fault_span
 from simswarm.report.story.lines import Line
 from simswarm.report.story.story import Story
@@ -19,7 +19,9 @@ from simswarm.report.viewer.tracks import Track, Tracks, natural_sort_key, to_mi
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import SECOND, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerRecord
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.traffic import RequestFailed
 
 MAX_POINTS = 1_000
 """Failed requests are counted in at most this many intervals."""
@@ -51,7 +53,7 @@ class RunDataBuilder:
             self._paths.on_record(record)
             if self._is_narrated(record):
                 self._story.on_record(record)
-            if record.kind in OUTAGE_KINDS or record.kind.startswith("engine."):
+            if isinstance(record, (OutageRecord, ContainerRecord)):
                 self._traffic_records.append(record)
 
     def close(self, lines: Iterable[Line] = ()) -> None:
@@ -154,10 +156,10 @@ def _summarize_traffic(
     interval = 100 * (to_milliseconds(end) // (100 * MAX_POINTS) + 1)
     counts: Counter[tuple[int, str, str]] = Counter()
     for record in records:
-        if record.kind == "request.failed":
-            sent = to_milliseconds(record.t_ns - round(record.get("duration") * SECOND))
+        if isinstance(record, RequestFailed):
+            sent = to_milliseconds(record.t_ns - round(record.duration * SECOND))
             until = min(-(-sent // interval) * interval, to_milliseconds(end))
-            counts[until, record.get("flow") or record.get("service"), record.get("error")] += 1
+            counts[until, record.flow or record.service, record.error or ""] += 1
     rates = [f"{SECOND / flow.rate.interval:.4g}/s" for flow in flows]
     return {
         "flows": list(zip(list_flow_names(flows), rates, strict=True)),

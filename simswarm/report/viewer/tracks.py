@@ -9,15 +9,56 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Literal, NamedTuple, TypeVar
 
 from simswarm.report.facts.history import RunHistory
-from simswarm.report.facts.links import LINK_KINDS, FaultyLinks
+from simswarm.report.facts.links import FaultyLinks, LinkRecord
 from simswarm.report.sentences import describe_disk_problems
 from simswarm.report.viewer.node_data import NodeData, StoredData
 from simswarm.swarm.base.time import MILLISECOND, Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.committed import (
+    CommittedRecord,
+    NodeAvailabilityChanged,
+    NodeRemoved,
+    NodeRoleChanged,
+    NodeStateChanged,
+    ServiceSpecChanged,
+    TaskMessageChanged,
+    TaskRecord,
+    TaskRemoved,
+    TaskStateChanged,
+    TaskStateName,
+    UpdateStateChanged,
+)
+from simswarm.swarm.base.trace.consensus import NewClusterForced, RaftRoleChanged
+from simswarm.swarm.base.trace.containers import (
+    ContainerChanged,
+    ContainerRecord,
+    HealthChanged,
+    MemoryUsageChanged,
+)
+from simswarm.swarm.base.trace.faults import (
+    DiskChanged,
+    Lose,
+    PowerSwitched,
+    ProcessBooted,
+    ProcessCrashed,
+    ProcessPaused,
+    ProcessRestarted,
+    ProcessResumed,
+)
+from simswarm.swarm.base.trace.nodes import (
+    CertificateExpired,
+    ManagerSwitched,
+    NodeFailed,
+    NodeLeft,
+    NodeLocked,
+    SessionChanged,
+    TaskAwaitsVolumes,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import PatchAdvanced
 
 Status = Literal["waiting", "starting", "running", "stopping", "gone", "abandoned"]
 """The displayed status of a task.
@@ -26,8 +67,8 @@ Status = Literal["waiting", "starting", "running", "stopping", "gone", "abandone
 - `gone`: the managers consider the task running, but it has no container.
 - `abandoned`: the task has no container and should be stopped, but its node hasn't reported that.
 """
-_STARTING = ("assigned", "accepted", "preparing", "ready", "starting")
-_WANTED = ("ready", "running", "complete")
+_STARTING: tuple[TaskStateName, ...] = ("assigned", "accepted", "preparing", "ready", "starting")
+_WANTED: tuple[TaskStateName, ...] = ("ready", "running", "complete")
 
 
 class MemoryView(NamedTuple):
@@ -89,6 +130,7 @@ class ServiceView(NamedTuple):
     update: str
 
 
+_Change = TypeVar("_Change", bound=CommittedRecord)
 State = TypeVar("State")
 Track = list[tuple[int, State | None]]
 """A state history: (time in milliseconds, state) pairs. The state is None while the object doesn't
@@ -118,9 +160,12 @@ class Tracks:
         self.history = RunHistory()
         self._now = 0
         self._machines: dict[str, NodeView] = defaultdict(NodeView)
-        self._committed: dict[tuple[str, str], list[TraceRecord]] = defaultdict(list)
+        self._committed: dict[
+            tuple[Literal["task", "node", "service"], str], list[CommittedRecord]
+        ] = defaultdict(list)
         """The changes of each object, by its type and name."""
-        self._awaited_volumes: dict[str, str] = {}
+        self._volume_waits: dict[str, str] = {}
+        """The description of each task's wait for cluster volumes; empty once it has ended."""
         self._links = FaultyLinks()
         self._data = NodeData()
         for record in records:
@@ -139,24 +184,24 @@ class Tracks:
     def _on_committed_change(self, record: TraceRecord) -> None:
         if self.history.is_about_old_node(record):
             return  # A machine is shown with its current node object.
-        match record.kind:
-            case "task.state" | "task.message" | "task.removed":
+        match record:
+            case TaskStateChanged() | TaskMessageChanged() | TaskRemoved():
                 self._record_task_name(record)
-                self._committed["task", record.get("task")].append(record)
-                self._update_task(record.get("task"))
-            case "node.state" | "node.availability" | "node.role" | "node.removed":
-                self._committed["node", record.get("subject")].append(record)
-                self._update_node(record.get("subject"))
-            case "service.spec" | "service.update":
-                self._committed["service", record.get("service")].append(record)
-                self._update_service(record.get("service"))
-            case kind if kind == FORCED_NEW_CLUSTER:
-                self._discard_changes_after(record.get("index"))
+                self._committed["task", record.task].append(record)
+                self._update_task(record.task)
+            case NodeStateChanged() | NodeAvailabilityChanged() | NodeRoleChanged() | NodeRemoved():
+                self._committed["node", record.subject].append(record)
+                self._update_node(record.subject)
+            case ServiceSpecChanged() | UpdateStateChanged():
+                self._committed["service", record.service].append(record)
+                self._update_service(record.service)
+            case NewClusterForced():
+                self._discard_changes_after(record.index)
 
     def _discard_changes_after(self, index: int) -> None:
         """Discard the changes after Raft index `index`, which were lost with the managers."""
         for changes in self._committed.values():
-            changes[:] = [change for change in changes if change.get("index") <= index]
+            changes[:] = [change for change in changes if change.index <= index]
         for task in self.tasks:
             self._update_task(task)
         for node in self.nodes:
@@ -165,58 +210,56 @@ class Tracks:
             self._update_service(service)
 
     def _on_task(self, record: TraceRecord) -> None:
-        task = record.get("task", None)
-        if record.kind == "task.awaits":
-            self._awaited_volumes[task] = record.get("volumes")
-        elif (
-            record.kind not in ("engine.container", "engine.health")
-            or task not in self.history.containers
-        ):
-            return
+        match record:
+            case ContainerChanged() | HealthChanged() if record.task in self.history.containers:
+                pass
+            case TaskAwaitsVolumes():
+                wait = f"waits for volume {record.volumes}" if record.volumes else ""
+                self._volume_waits[record.task] = wait
+            case _:
+                return
         self._record_task_name(record)
-        self._update_task(task)
+        self._update_task(record.task)
 
     def _on_machine_record(self, record: TraceRecord) -> None:
         node = record.node
-        match record.kind:
-            case "process.boot" | "process.restart":
+        match record:
+            case ProcessBooted() | ProcessRestarted():
                 self._update_node(node, outage="", remark="")
-                if record.kind == "process.boot" and self._links.has_faults:
+                if isinstance(record, ProcessBooted) and self._links.has_faults:
                     self._update_links()
-            case "process.power":
-                self._update_node(node, outage="booting" if record.get("on") else "no power")
-            case "process.pause":
+            case PowerSwitched():
+                self._update_node(node, outage="booting" if record.on else "no power")
+            case ProcessPaused():
                 self._update_node(node, outage="frozen")
-            case "process.resume":
+            case ProcessResumed():
                 self._update_node(node, outage="")
-            case "process.crash":
-                self._update_node(
-                    node, outage=_describe_outage(record), remark=record.get("reason") or ""
-                )
-            case "patch.step" if record.get("step") == "off":
+            case ProcessCrashed():
+                self._update_node(node, outage=_describe_outage(record), remark=record.reason)
+            case PatchAdvanced(step="off"):
                 self._update_node(node, outage="no power", remark="is being patched")
-            case "raft.role":
-                self._update_node(node, term=record.get("term"), remark="")
-            case "node.manager" if record.get("action") == "stop":
+            case RaftRoleChanged():
+                self._update_node(node, term=record.term, remark="")
+            case ManagerSwitched(action="stop"):
                 self._update_node(node)
-            case "node.left":
+            case NodeLeft():
                 self._update_node(node, remark="has left the swarm")
-            case "node.locked":
+            case NodeLocked():
                 self._update_node(node, remark="needs the unlock key")
-            case "node.failed":
+            case NodeFailed():
                 self._update_node(node, remark="can't start: damaged disk")
-            case "node.certificate":
-                self._update_node(node, remark=f"certificate {record.get('action')}")
-            case "agent.session" if record.get("to") == "open":
+            case CertificateExpired():
+                self._update_node(node, remark=f"certificate {record.action}")
+            case SessionChanged(to="open"):
                 self._update_node(node, remark="")
-            case "disk.fault":
+            case DiskChanged():
                 problems = describe_disk_problems(record)
                 self._update_node(node, disk=f"disk {problems}" if problems else "")
-            case "memory.usage":
-                used, total, growth = map(record.get, ("used", "total", "growth"))
-                since = record.t_ns // MILLISECOND if growth else 0
-                self._update_node(node, memory=MemoryView(used, total, growth, since))
-            case kind if kind in LINK_KINDS:
+            case MemoryUsageChanged():
+                since = record.t_ns // MILLISECOND if record.growth else 0
+                memory = MemoryView(record.used, record.total, record.growth, since)
+                self._update_node(node, memory=memory)
+            case _ if isinstance(record, LinkRecord):
                 self._links.on_record(record)
                 self._update_links()
 
@@ -227,30 +270,21 @@ class Tracks:
             cuts = self._links.count_cuts(name)
             self._update_node(name, links=links, side=sides.get(name, 0), cuts=cuts)
 
-    def _record_task_name(self, record: TraceRecord) -> None:
-        name = TaskName(record.get("service"), record.get("slot"), record.get("image", ""))
-        self.task_names.setdefault(record.get("task"), name)
-
-    def _find_last_change(self, kind: str, name: str) -> TraceRecord | None:
-        """Return an object's last change of this kind, unless the object was removed since."""
-        for change in reversed(self._committed[kind.partition(".")[0], name]):
-            if change.kind.endswith(".removed") or change.get("action", None) == "remove":
-                break
-            if change.kind == kind:
-                return change
-        return None
-
-    def _get_committed_value(self, kind: str, name: str) -> str:
-        change = self._find_last_change(kind, name)
-        return "" if change is None else change.get("to") or ""
+    def _record_task_name(self, record: TaskRecord | ContainerRecord | TaskAwaitsVolumes) -> None:
+        image = record.image if isinstance(record, (TaskStateChanged, ContainerRecord)) else ""
+        self.task_names.setdefault(record.task, TaskName(record.service, record.slot, image))
 
     def _update_node(self, name: str, **changes: Any) -> None:
         role = self.history.current_roles.get(name)
+        committed = self._committed["node", name]
+        state = _find_last_change(committed, NodeStateChanged)
+        availability = _find_last_change(committed, NodeAvailabilityChanged)
+        swarm_role = _find_last_change(committed, NodeRoleChanged)
         self._machines[name] = self._machines[name]._replace(
-            role="" if role is None else role.role,
-            status=self._get_committed_value("node.state", name),
-            availability=self._get_committed_value("node.availability", name),
-            kind=self._get_committed_value("node.role", name),
+            role=role.role if role else "",
+            status=state.to if state else "",
+            availability=availability.to if availability else "",
+            kind=swarm_role.to if swarm_role else "",
             **changes,
         )
         self._append_if_changed(self.nodes[name], self._machines[name])
@@ -260,26 +294,28 @@ class Tracks:
                     self._update_task(task)
 
     def _update_service(self, name: str) -> None:
-        spec = self._find_last_change("service.spec", name)
+        committed = self._committed["service", name]
+        spec = _find_last_change(committed, ServiceSpecChanged)
         view = None
         if spec is not None:
-            replicas = spec.get("replicas") if spec.get("mode") == "replicated" else None
-            view = ServiceView(replicas, self._get_committed_value("service.update", name))
+            replicas = spec.replicas if spec.mode == "replicated" else None
+            update = _find_last_change(committed, UpdateStateChanged)
+            view = ServiceView(replicas, update.to if update and update.to else "")
         self._append_if_changed(self.services[name], view)
 
     def _update_task(self, task: str) -> None:
         self._append_if_changed(self.tasks[task], self._build_task_view(task))
 
     def _build_task_view(self, task: str) -> TaskView | None:
-        belief = self._find_last_change("task.state", task)
+        belief = _find_last_change(self._committed["task", task], TaskStateChanged)
         container = self.history.running.get(task)
         if belief is None:
             if container is None:
                 return None
             return TaskView("stopping", container.node, "unknown to the managers")
-        state = belief.get("to")
-        desired = belief.get("desired")
-        node = belief.get("assigned") or ""
+        state = belief.to
+        desired = belief.desired
+        node = belief.assigned or ""
         detail = f"state {state}, desired {desired}"
         is_wanted = desired in _WANTED
         if container is not None:
@@ -295,11 +331,12 @@ class Tracks:
             return None
         if state in ("new", "pending"):
             newest = self._committed["task", task][-1]
-            return TaskView("waiting", node, newest.get("error") or newest.get("message"))
+            report = newest if isinstance(newest, TaskMessageChanged) else belief
+            return TaskView("waiting", node, report.error or report.message)
         if state in _STARTING and (outage := self._machines[node].outage):
             return TaskView("waiting", node, f"assigned to {node}, which can't start it: {outage}")
-        if state == "preparing" and self._awaited_volumes.get(task):
-            return TaskView("waiting", node, f"waits for volume {self._awaited_volumes[task]}")
+        if state == "preparing" and (wait := self._volume_waits.get(task)):
+            return TaskView("waiting", node, wait)
         return TaskView("starting", node, detail) if state in _STARTING else None
 
     def _append_if_changed(self, track: Track[State], state: State | None) -> None:
@@ -309,8 +346,19 @@ class Tracks:
             track.append((self._now, state))
 
 
-def _describe_outage(crash: TraceRecord) -> str:
-    if crash.get("containers") is not None:
+def _find_last_change(changes: Sequence[CommittedRecord], cls: type[_Change]) -> _Change | None:
+    """Return an object's last change of this class, unless the object was removed since."""
+    for change in reversed(changes):
+        match change:
+            case TaskRemoved() | NodeRemoved() | ServiceSpecChanged(action="remove"):
+                break
+        if isinstance(change, cls):
+            return change
+    return None
+
+
+def _describe_outage(crash: ProcessCrashed) -> str:
+    if crash.containers != "die":
         return "dockerd is killed"
-    outages = {"unsynced": "no power", "disk": "no power, disk lost"}
-    return outages.get(crash.get("lose"), "Docker is down")
+    outages: dict[Lose, str] = {"unsynced": "no power", "disk": "no power, disk lost"}
+    return outages.get(crash.lose, "Docker is down")

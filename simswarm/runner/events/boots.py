@@ -17,6 +17,7 @@ from collections.abc import Callable
 
 from simswarm.scenario.model import Cluster, actions
 from simswarm.swarm.base.time import MILLISECOND, Duration, Instant
+from simswarm.swarm.base.trace.faults import PowerSwitched
 from simswarm.worlds.world import World
 
 STOP_POLL: Duration = 100 * MILLISECOND
@@ -79,7 +80,7 @@ class BootTracker:
         self._count += 1
         self._booting[name] = self._count
         self.last_end = max(self.last_end, world.t + takes)
-        world.observe(name, "process.power", targets=(name,), on=True, takes=takes, due=world.t)
+        world.observe(name, PowerSwitched(targets=(name,), on=True, takes=takes, due=world.t))
         delay = self.delay(name)
         remaining = max(0, (self._cluster.get_explicit_boot_time(name) or 0) - delay)
         world.env.call_in(delay, self._on_booted, (name, self._count, remaining))
@@ -87,7 +88,7 @@ class BootTracker:
     def interrupt(self, name: str, crash: actions.Crash) -> None:
         """Power off a machine while it is booting. Its next boot starts from the beginning."""
         self.forget(name)
-        self._world.observe(name, "process.power", targets=(name,), on=False, takes=0, due=None)
+        self._world.observe(name, PowerSwitched(targets=(name,), on=False, takes=0, due=None))
         is_starting = self._world.is_booting(name)
         if crash.lose == "disk" and not is_starting:  # only a node that runs can lose it
             self._start(name)

@@ -29,11 +29,13 @@ from simswarm.runner.state.waiting import (
     is_ready,
 )
 from simswarm.scenario.model import Event
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace.committed import AvailabilityName
+from simswarm.swarm.base.trace.scenario import PatchAdvanced, PatchStepName
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.objects import NodeState, TaskState
 from simswarm.swarm.model.specs import Availability
+from simswarm.swarm.model.state_names import AVAILABILITY_NAMES
 from simswarm.worlds.world import World
 
 RETRY: Duration = SECOND
@@ -153,8 +155,22 @@ class PatchRunner:
             self._view.event_times.undo(id, self._world.t)
         self._on_end(event, self._world.t)
 
-    def _record_step(self, event: Event, name: str, step: str, **fields: Field) -> None:
-        self._world.observe(name, "patch.step", event=event.id, step=step, **fields)
+    def _record_step(
+        self,
+        event: Event,
+        name: str,
+        step: PatchStepName,
+        *,
+        down: float | None = None,
+        availability: AvailabilityName | None = None,
+        message: str | None = None,
+    ) -> None:
+        self._world.observe(
+            name,
+            PatchAdvanced(
+                event=event.id, step=step, down=down, availability=availability, message=message
+            ),
+        )
 
     # ── one node ─────────────────────────────────────────────────────────────────────────────
 
@@ -186,7 +202,7 @@ class PatchRunner:
             "the node has not become ready again", partial(self._describe_unready_node, name)
         )
         yield from self._set_availability(event, name, before)
-        self._record_step(event, name, "back", availability=before.name.lower())
+        self._record_step(event, name, "back", availability=AVAILABILITY_NAMES[before])
         yield from self._wait_for_convergence()
         self._record_step(event, name, "done")
 

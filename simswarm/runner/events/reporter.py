@@ -24,8 +24,8 @@ from simswarm.runner.state.overlapping_faults import OverlappingFaults
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import NEMESIS
 from simswarm.scenario.model import Event, actions
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.worlds.world import World
 
 
@@ -58,16 +58,16 @@ class EventReporter:
         if not _is_read_only(event.action):
             self._view.action_results.event_count += 1
         verb = event.verb
-        fields: dict[str, Field] = {} if prepared.service is None else {"service": prepared.service}
         self._world.observe(
             "",
-            "event",
-            id=event.id,
-            action=verb,
-            targets=prepared.targets,
-            text=prepared.text or f"{verb} {' '.join(prepared.targets) or 'nobody'}",
-            remark=remark,
-            **fields,
+            EventFired(
+                id=event.id,
+                action=verb,
+                targets=prepared.targets,
+                text=prepared.text or f"{verb} {' '.join(prepared.targets) or 'nobody'}",
+                remark=remark,
+                service=prepared.service,
+            ),
         )
 
     def record(self, firing: Firing, applied: AppliedAction) -> None:
@@ -87,12 +87,13 @@ class EventReporter:
         verb = firing.event.verb
         self._world.observe(
             "",
-            "event",
-            id=firing.event.id,
-            action=verb,
-            targets=applied.nodes,
-            text=f"{verb} ends",
-            undone=True,
+            EventFired(
+                id=firing.event.id,
+                action=verb,
+                targets=applied.nodes,
+                text=f"{verb} ends",
+                undone=True,
+            ),
         )
         firing.stop_waiting()
 
@@ -111,19 +112,16 @@ class EventReporter:
         else:
             text = f"the nemesis begins: {count} fault{'' if count == 1 else 's'}: {kinds}"
         self._world.observe(
-            "", "event", id=None, action=NEMESIS, targets=(), text=text, remark=None
+            "", EventFired(id=None, action=NEMESIS, targets=(), text=text, remark=None)
         )
 
     def announce_nemesis_end(self) -> None:
         """Add the end of the period of random faults to the trace."""
         self._world.observe(
             "",
-            "event",
-            id=NEMESIS,
-            action=NEMESIS,
-            targets=(),
-            text="the nemesis ends",
-            remark=None,
+            EventFired(
+                id=NEMESIS, action=NEMESIS, targets=(), text="the nemesis ends", remark=None
+            ),
         )
 
 

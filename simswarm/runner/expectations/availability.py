@@ -43,7 +43,8 @@ from simswarm.scenario.grammar.quantities import WHOLE, Portion, format_percenta
 from simswarm.scenario.model.expect import Availability, Expectation
 from simswarm.scenario.model.traffic import Flow
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.traffic import RequestFailed
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import plural
 
@@ -271,15 +272,15 @@ class AvailabilityChecker(AlwaysChecker):
         """Return True if any limit is exceeded."""
         return any(reading.is_broken for reading in self._compute_worst_measurements())
 
-    def select_failed_requests(self, records: Iterable[TraceRecord]) -> list[TraceRecord]:
-        """Return the `request.failed` records of the evaluated flows, for the window's requests."""
+    def select_failed_requests(self, records: Iterable[TraceRecord]) -> list[RequestFailed]:
+        """Return the failed requests of the evaluated flows that were sent in the window."""
         flows = {flow.name for flow in self._evaluated_flows}
         start, end = self._period
         return [
             record
             for record in records
-            if record.kind == "request.failed" and record.get("flow") in flows
-            if start <= record.t_ns - record.get("duration") * SECOND < end
+            if isinstance(record, RequestFailed) and record.flow in flows
+            if start <= record.t_ns - record.duration * SECOND < end
         ]
 
     def explain_doubtful_pass(self) -> str:

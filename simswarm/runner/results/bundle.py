@@ -36,8 +36,8 @@ import msgspec
 from simswarm.files.userfiles import open_file, read_gzip_lines, replace_atomically
 from simswarm.quoting import is_safely_quoted, quote
 from simswarm.swarm.base.errors import ScenarioError
-from simswarm.swarm.base.trace import TraceRecord, create_trace_record
-from simswarm.swarm.base.trace_schema import TraceSchemaError, check_fields
+from simswarm.swarm.base.trace.kinds import convert_to_record
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.sim.trace_store import TraceStore
 
 if TYPE_CHECKING:  # Reading a bundle shouldn't load the simulator.
@@ -268,35 +268,22 @@ class Bundle:
                 raise BundleError(f"{self.path}: its trace is {error.strerror}") from None
             raise BundleError(f"{self.path}: its trace is damaged ({error})") from None
 
-    def records(self) -> Iterator[JsonObject]:
-        """Yield the records of the trace as JSON objects.
+    def trace(self) -> Sequence[TraceRecord]:
+        """Return the trace as `TraceRecord` objects. A long trace is mostly kept on disk.
 
         Raises:
             BundleError: the trace is damaged, or has a kind or field that is not declared.
         """
+        records = TraceStore()
         for number, (_, record) in enumerate(self.iter_raw_records(), 1):
-            names = [name for name in record if name not in ("t", "node", "kind")]
             try:
-                check_fields(record["kind"], tuple(names))
-            except TraceSchemaError as error:
+                record["t_ns"] = round(record.pop("t") * 1e9)
+                records.append(convert_to_record(record))
+            except (msgspec.ValidationError, OverflowError) as error:
                 raise BundleError(
                     f"{self.path}: its trace is damaged, or from another version of simswarm "
                     f"(`simswarm trace` still prints it): record {number}: {error}"
                 ) from None
-            yield record
-
-    def trace(self) -> Sequence[TraceRecord]:
-        """Return the trace as `TraceRecord` objects. A long trace is mostly kept on disk."""
-        records = TraceStore()
-        for record in self.records():
-            t = round(record.pop("t") * 1e9)
-            node = record.pop("node")
-            kind = record.pop("kind")
-            fields = tuple(
-                (name, tuple(value) if isinstance(value, list) else value)
-                for name, value in record.items()
-            )
-            records.append(create_trace_record(t, node, kind, fields))
         return records
 
     def iter_raw_records(self) -> Iterator[tuple[bytes, JsonObject]]:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple
 
-from simswarm.swarm.base.printable import escape_for_single_line
+from simswarm.printable import escape_for_single_line
 
 MAX_SHOWN_CHANGES = 8
 MAX_VALUE_LENGTH = 100

@@ -14,13 +14,14 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, overload
 
 from simswarm import __version__
 from simswarm.check.invariant import Invariant
 from simswarm.files.userfiles import refuse_overwriting_inputs
+from simswarm.printable import printable
 from simswarm.quoting import format_path, quote
-from simswarm.runner.expectations.checker import ExpectationResult, Verdict
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.results import schema
 from simswarm.runner.results.bundle import format_bundle_name, write_bundle
 from simswarm.runner.results.result import MODEL_VERSION
@@ -37,10 +38,10 @@ from simswarm.scenario.recorded_digest import (
 )
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, PrivateFileWarning
 from simswarm.swarm.base.json_types import JsonObject
-from simswarm.swarm.base.printable import printable
 from simswarm.swarm.base.time import Duration, Span, parse_duration_argument
-from simswarm.swarm.base.trace import TraceRecord
-from simswarm.swarm.base.trace_schema import match_kinds
+from simswarm.swarm.base.trace.kinds import CLASSES, match_kinds
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import Verdict
 from simswarm.swarm.base.words import plural
 from simswarm.worlds.sim.digest import Checkpoint
 
@@ -54,12 +55,14 @@ if TYPE_CHECKING:
 Resolved: TypeAlias = Mapping[int, Mapping[str, tuple[str, ...]]]
 """The nodes of random targets: event number → field → nodes."""
 
+_Record = TypeVar("_Record", bound=TraceRecord)
+
 
 class Trace(tuple[TraceRecord, ...]):
     """The trace of a run: a tuple of `TraceRecord` objects in chronological order.
 
-    Each record has a time `t` in seconds, a `node`, a `kind`, and fields that
-    `get(name)` returns. `docs/trace-format.md` lists the kinds and their fields.
+    Each record has a time `t` in seconds, a `node`, a `kind`, and an attribute for each field.
+    `docs/trace-format.md` lists the kinds and their fields.
     """
 
     __slots__ = ()
@@ -72,25 +75,35 @@ class Trace(tuple[TraceRecord, ...]):
         span = f"from {self[0].t:g} s to {self[-1].t:g} s"
         return f"<Trace: {plural(len(self), 'record')} {span}; most common: {common}>"
 
-    def records(self, kind: str | None = None, node: str | None = None) -> list[TraceRecord]:
+    @overload
+    def records(self, kind: type[_Record], node: str | None = None) -> list[_Record]: ...
+    @overload
+    def records(self, kind: str | None = None, node: str | None = None) -> list[TraceRecord]: ...
+    def records(
+        self, kind: type[TraceRecord] | str | None = None, node: str | None = None
+    ) -> Sequence[TraceRecord]:
         """Return the records that match a kind and a node, in chronological order.
 
         Args:
             kind: A kind such as `task.state`, a pattern such as `task.*`, or None for all kinds.
+                With a class of `simswarm.records`, editors and type checkers know the fields.
             node: The name of a node, or None for all nodes.
 
         Raises:
             InvalidSpec: `kind` matches none of the kinds in `docs/trace-format.md`.
             NotFound: The trace has no record of `node`, of any kind.
         """
-        kinds = match_kinds("*" if kind is None else kind)
+        if isinstance(kind, str):
+            classes = {CLASSES[name] for name in match_kinds(kind)}
+        else:
+            classes = {cls for cls in CLASSES.values() if issubclass(cls, kind or TraceRecord)}
         if node is not None and not any(record.node == node for record in self):
             nodes = ", ".join(sorted({record.node for record in self if record.node}))
             raise NotFound(f"the trace has no node '{node}'; available nodes: {nodes}")
         return [
             record
             for record in self
-            if record.kind in kinds and (node is None or record.node == node)
+            if type(record) in classes and (node is None or record.node == node)
         ]
 
     def plot(self, kind: str, end: float, cluster: Cluster, *, ax: Axes | None = None) -> Drawing:

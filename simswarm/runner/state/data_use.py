@@ -23,7 +23,8 @@ from simswarm.scenario.programs.service_data import (
     has_changing_name,
 )
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerChanged, ListeningChanged
+from simswarm.swarm.base.trace.nodes import DataConflicted, TaskDataOpened
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.expansion import expand_templates
 from simswarm.swarm.model.objects import NodeDescription, NodeState, Task, TaskState
@@ -100,7 +101,7 @@ class DataUse:
         self._truth = truth
         self._scenario = scenario
         """The scenario whose statements about images and services apply."""
-        self._unknown: list[TraceRecord] = []
+        self._unknown: list[ContainerChanged] = []
         """The starts whose tasks are not known yet. A real Docker swarm is polled, so a container
         can start before its task is known to have a node.
         """
@@ -112,9 +113,9 @@ class DataUse:
         """The overlaps of a stopping server with a new one that doesn't listen yet."""
         self._conflicts: list[Conflict] = []
 
-    def on_container_start(self, record: TraceRecord) -> None:
+    def on_container_start(self, record: ContainerChanged) -> None:
         """Record the data of a container that has started."""
-        task = self._committed.find_assigned_task(record.get("service", ""), record.get("task", ""))
+        task = self._committed.find_assigned_task(record.service, record.task)
         if task is None:
             self._unknown.append(record)
         elif task.spec.container.mounts:
@@ -122,10 +123,10 @@ class DataUse:
             self._report_data(task, writer)
             self._detect_conflicts(writer)
 
-    def on_listening_change(self, record: TraceRecord) -> None:
+    def on_listening_change(self, record: ListeningChanged) -> None:
         """Report the stopping servers that still run when a new server begins to listen."""
-        task = record.get("task", "")
-        if not record.get("listening"):
+        task = record.task
+        if not record.listening:
             self._closed |= {server.task for server in self._servers if server.task == task}
             return
         self._closed.discard(task)
@@ -142,7 +143,7 @@ class DataUse:
         starts = self._unknown
         self._unknown = []
         for record in starts:
-            if (record.node, record.get("task", "")) in self._truth.containers:
+            if (record.node, record.task) in self._truth.containers:
                 self.on_container_start(record)
 
     def find_current_conflicts(self) -> list[Conflict]:
@@ -233,14 +234,15 @@ class DataUse:
 
         self._world.observe(
             writer.node,
-            "task.data",
-            task=task.id,
-            service=task.service_name,
-            slot=task.slot or None,
-            volumes=list_names("volume"),
-            folders=list_names("directory"),
-            unnamed=list_names("unnamed volume"),
-            unmounted=list_names("unmounted"),
+            TaskDataOpened(
+                task=task.id,
+                service=task.service_name,
+                slot=task.slot or None,
+                volumes=list_names("volume"),
+                folders=list_names("directory"),
+                unnamed=list_names("unnamed volume"),
+                unmounted=list_names("unmounted"),
+            ),
         )
 
     def _detect_conflicts(self, writer: Writer) -> None:
@@ -265,11 +267,12 @@ class DataUse:
         self._conflicts.append(conflict)
         self._world.observe(
             conflict.second.node,
-            "data.conflict",
-            task=conflict.second.task,
-            service=conflict.second.service,
-            other=conflict.first.task,
-            message=str(conflict),
+            DataConflicted(
+                task=conflict.second.task,
+                service=conflict.second.service,
+                other=conflict.first.task,
+                message=str(conflict),
+            ),
         )
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from simswarm.report.facts.reconnections import Reconnections
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.consensus import RaftReconnected, RaftRoleChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 
 
 class Deposals:
@@ -18,11 +19,11 @@ class Deposals:
 
     def on_record(self, record: TraceRecord, truth: GroundTruth) -> None:
         """Process a record, which `truth` must have processed already."""
-        if record.kind == "raft.reconnected":
+        if isinstance(record, RaftReconnected):
             self._reconnections.on_reconnected(record)
-        elif record.kind == "raft.role":
+        elif isinstance(record, RaftRoleChanged):
             self._reconnections.on_role_change(record)
-            if record.get("role") == "leader" and self.awaits_election:
+            if record.role == "leader" and self.awaits_election:
                 self._periods[-1] = self._periods[-1][0], record.t_ns
             elif self._reconnections.is_deposed_by_returning_manager(record) and not truth.leader:
                 self._periods.append((record.t_ns, None))

@@ -17,7 +17,9 @@ from typing import NamedTuple
 from simswarm.runner.state.committed import CommittedState
 from simswarm.scenario.programs.constant_checks import find_constant_result
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerChanged, HealthChanged, ListeningChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.versions import get_version_rules
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 
@@ -66,25 +68,24 @@ class HealthCheckUse:
 
     def on_record(self, record: TraceRecord) -> None:
         """Apply a trace record; ignore irrelevant kinds."""
-        match record.kind:
-            case "engine.container" if record.get("action") == "start":
+        match record:
+            case ContainerChanged(action="start"):
                 self._on_start(record)
-            case "engine.container" if record.get("action") == "die":
-                self._stop_watching((record.node, record.get("task")), record.t_ns)
-            case "engine.health":
-                key = record.node, record.get("task")
-                self._stop_watching(key, record.t_ns, healthy=record.get("healthy"))
-            case "engine.listen" if record.get("listening"):
-                container = self._starting.get((record.node, record.get("task")))
+            case ContainerChanged(action="die"):
+                self._stop_watching((record.node, record.task), record.t_ns)
+            case HealthChanged():
+                self._stop_watching((record.node, record.task), record.t_ns, healthy=record.healthy)
+            case ListeningChanged(listening=True):
+                container = self._starting.get((record.node, record.task))
                 if container is not None and record.t_ns <= container.first_probe:
                     container.has_listened_in_time = True
-            case "process.crash":
+            case ProcessCrashed():
                 for key in [key for key in self._starting if key[0] == record.node]:
                     self._stop_watching(key, record.t_ns)
 
-    def _on_start(self, record: TraceRecord) -> None:
-        service = self._committed.services_by_name.get(record.get("service", ""))
-        task = None if service is None else service.tasks.get(record.get("task", ""))
+    def _on_start(self, record: ContainerChanged) -> None:
+        service = self._committed.services_by_name.get(record.service)
+        task = None if service is None else service.tasks.get(record.task)
         health = None if task is None else task.spec.container.health
         if task is None or health is None or health.is_off or not health.test:
             return

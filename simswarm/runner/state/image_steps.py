@@ -7,7 +7,11 @@ from collections.abc import Iterable
 from typing import Literal
 
 from simswarm.runner.state.ground_truth import runs_image
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import TaskStateChanged
+from simswarm.swarm.base.trace.containers import ContainerChanged
+from simswarm.swarm.base.trace.nodes import PullRequested
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded
 
 ImageStep = Literal["pull", "reject", "create", "start"]
 
@@ -37,14 +41,14 @@ class ImageSteps:
 
     def on_record(self, record: TraceRecord) -> None:
         """Apply a trace record; ignore irrelevant kinds."""
-        match record.kind:
-            case "worker.pull":
-                self._counts["pull", record.get("image", "")] += 1
-            case "task.state" if record.get("to") == "rejected" != record.get("from"):
-                self._counts["reject", record.get("image", "")] += 1
-            case "engine.container" if record.get("action") in ("create", "start"):
-                self._counts[record.get("action"), record.get("image", "")] += 1
-            case "call" if "pull" in (words := (record.get("method") or "").split()):
+        match record:
+            case TaskStateChanged(to="rejected") if record.previous != "rejected":
+                self._counts["reject", record.image] += 1
+            case ContainerChanged(action="create" | "start" as step):
+                self._counts[step, record.image] += 1
+            case PullRequested():
+                self._counts["pull", record.image] += 1
+            case CallEnded() if "pull" in (words := record.method.split()):
                 self._counts["pull", words[-1]] += 1
 
     def count_uses(self, image: str, settings: Iterable[str]) -> int:

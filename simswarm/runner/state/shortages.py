@@ -7,7 +7,9 @@ from collections.abc import Iterable, Mapping
 from simswarm.report.task_path.outdated import describe_forgotten_task
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.view import ClusterView
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import HealthChanged
+from simswarm.swarm.base.trace.nodes import TaskAwaitsVolumes
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.objects import STATE_NAMES, Network, Task, TaskState
 
@@ -55,11 +57,11 @@ def _collect_node_causes(trace: Iterable[TraceRecord]) -> dict[str, str]:
     """Return the reasons why tasks aren't running that only their nodes report, by task id."""
     causes = {}
     for record in trace:
-        if record.kind == "engine.health":
-            causes[record.get("task")] = "" if record.get("healthy") else "unhealthy"
-        elif record.kind == "task.awaits":
-            volumes = record.get("volumes")
-            causes[record.get("task")] = f"waits for volume {volumes}" if volumes else ""
+        match record:
+            case HealthChanged():
+                causes[record.task] = "" if record.healthy else "unhealthy"
+            case TaskAwaitsVolumes(volumes=volumes):
+                causes[record.task] = f"waits for volume {volumes}" if volumes else ""
     return causes
 
 

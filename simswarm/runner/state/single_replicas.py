@@ -8,11 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from simswarm.report.facts.links import LINK_KINDS
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import (
+    LinkChanged,
+    NetworkHealed,
+    NetworkPartitioned,
+    ProcessCrashed,
+    RoutesChanged,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.scheduler.filters import ReadyFilter, create_filters
 from simswarm.swarm.manager.scheduler.nodeinfo import NodeInfo, Volumes
@@ -35,10 +41,12 @@ class SingleReplicas:
 
     def on_record(self, record: TraceRecord) -> None:
         """Judge a crash or a change of the network."""
-        if record.kind == "process.crash":
-            self._on_fault(self._find_nodes([record.node]))
-        elif record.kind in LINK_KINDS and any(self._find_services()):
-            self._on_fault(self._find_nodes(_find_cut_off_nodes(self._view)))
+        match record:
+            case ProcessCrashed():
+                self._on_fault(self._find_nodes([record.node]))
+            case NetworkPartitioned() | LinkChanged() | NetworkHealed() | RoutesChanged():
+                if any(self._find_services()):
+                    self._on_fault(self._find_nodes(_find_cut_off_nodes(self._view)))
 
     def before_commit(self, changes: Sequence[Change], now: Instant) -> None:
         """Judge the drains in a log entry, whichever event or command has caused them."""

@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.consensus import NewClusterForced, RaftRoleChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value, replace
 
 MIN_DURATION: Duration = SECOND
@@ -49,7 +50,7 @@ class SplitBrain:
         self, record: TraceRecord, truth: GroundTruth, is_followed: Callable[[str], bool]
     ) -> None:
         """Update the periods, after `truth` and `is_followed` have taken a record into account."""
-        if record.kind == FORCED_NEW_CLUSTER:
+        if isinstance(record, NewClusterForced):
             self._forced_by = record.node
         if not self._forced_by:
             return
@@ -65,7 +66,7 @@ class SplitBrain:
             _end(self._rival_periods, record.t_ns)
         if any(map(is_followed, leaders)):
             _end(self._stale_periods, record.t_ns)
-            if record.kind == "raft.role" and record.node in rivals:
+            if isinstance(record, RaftRoleChanged) and record.node in rivals:
                 self.rival_elections.append(record.t_ns)
         elif rivals:
             self._begin(self._stale_periods, rivals[0], record.t_ns)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.state.waits import find_awaited_lost_tasks
+from simswarm.swarm.base.trace.scenario import UpdateStuck
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.worlds.world import World
 
@@ -32,10 +33,11 @@ class StuckUpdates:
         self._lost_tasks.add(task.id)
         self._world.observe(
             "",
-            "update.stuck",
-            task=task.id,
-            service=service.name,
-            slot=task.slot or None,
-            assigned=self._view.committed.node_names.get(task.node_id),
-            state=STATE_NAMES[task.status.state],
+            UpdateStuck(
+                task=task.id,
+                service=service.name,
+                slot=task.slot or None,
+                assigned=self._view.committed.node_names.get(task.node_id),
+                state=STATE_NAMES[task.status.state],
+            ),
         )

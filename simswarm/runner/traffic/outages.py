@@ -11,9 +11,10 @@ from __future__ import annotations
 
 from collections import OrderedDict, deque
 from dataclasses import dataclass, field
+from typing import TypedDict
 
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace.traffic import Culprit, FlowStateChanged
 from simswarm.worlds.sim.traffic.requests import RequestOutcome
 from simswarm.worlds.world import World
 
@@ -45,7 +46,17 @@ class _Outage:
             self.served.popleft()
 
 
-def build_failure_fields(outcome: RequestOutcome) -> dict[str, Field]:
+class FailureFields(TypedDict):
+    """The fields with which trace records explain a failed request."""
+
+    cause: str | None
+    caller: str | None
+    callee: str | None
+    callee_down: bool
+    culprit: Culprit | None
+
+
+def build_failure_fields(outcome: RequestOutcome) -> FailureFields:
     """Return the trace fields for a failed request: the cause, the caller and the callee."""
     origin = outcome.root_cause_outcome
     cause = f"{origin.callee} is down" if origin.is_callee_down else origin.cause
@@ -100,9 +111,16 @@ class OutageDetector:
         origin = outcome.root_cause_outcome
         if (origin.caller, origin.callee) not in outage.edges:
             outage.edges.add((origin.caller, origin.callee))
-            fields = {"message": outcome.error, **build_failure_fields(outcome)}
             since = max(sent, origin.stuck_since - self._world.origin)
-            self._record_outage_state(service, "failing", since, fields)
+            record = FlowStateChanged(
+                flow=self._flow,
+                service=service,
+                state="failing",
+                message=outcome.error,
+                **build_failure_fields(outcome),
+                age=(self._world.t - since) / SECOND,
+            )
+            self._world.observe("", record)
 
     def _end_outage(self, quiet: Duration) -> None:
         """End the outage if requests have been succeeding for at least the duration `quiet`."""
@@ -112,17 +130,13 @@ class OutageDetector:
         known_until = next(iter(self._under_way.values()), self._world.t)
         if known_until - outage.last >= quiet:
             self._outage = None
-            fields: dict[str, Field] = {
-                "failed": outage.failed,
-                "duration": (outage.last - outage.first) / SECOND,
-            }
             since, _ = outage.served[0]
-            self._record_outage_state(outage.service, "ok", since, fields)
-
-    def _record_outage_state(
-        self, service: str, state: str, since: Instant, fields: dict[str, Field]
-    ) -> None:
-        age = (self._world.t - since) / SECOND
-        self._world.observe(
-            "", "traffic.state", flow=self._flow, service=service, state=state, **fields, age=age
-        )
+            record = FlowStateChanged(
+                flow=self._flow,
+                service=outage.service,
+                state="ok",
+                failed=outage.failed,
+                duration=(outage.last - outage.first) / SECOND,
+                age=(self._world.t - since) / SECOND,
+            )
+            self._world.observe("", record)

@@ -15,6 +15,7 @@ from simswarm.runner.traffic.flows import TrafficRunner
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace.traffic import ResponseReceived
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.network.streams import SYN_TIMEOUT
 from simswarm.worlds.sim.traffic.balancer import Balancer
@@ -150,24 +151,23 @@ class SingleRequests:
 
     def _finish(self, request: _OpenRequest, outcome: RequestOutcome, caller: str = "") -> None:
         outcome = replace(outcome, latency=self._world.now - request.sent)
-        forwarding = {}
-        if request.upstream is not None and not outcome.error:
-            backend = outcome.calls[-1]
-            forwarding = {"backend": backend.task, "backend_node": backend.route.node}
+        is_forwarded = request.upstream is not None and not outcome.error
         self._world.observe(
             request.entry,
-            "traffic.response",
-            port=None if request.action.port == "ping" else request.action.port,
-            caller=caller or None,
-            name=request.action.to,
-            service=outcome.callee or None,
-            answerer=outcome.task or None,
-            source=request.entry if caller else request.action.source,
-            address=outcome.route.address or None,
-            target=outcome.route.node or None,
-            error=outcome.error or None,
-            cause=outcome.root_cause_outcome.cause or None,
-            duration=outcome.latency / SECOND,
-            **forwarding,
+            ResponseReceived(
+                port=None if request.action.port == "ping" else request.action.port,
+                caller=caller or None,
+                name=request.action.to,
+                service=outcome.callee or None,
+                answerer=outcome.task or None,
+                source=request.entry if caller else request.action.source,
+                address=outcome.route.address or None,
+                target=outcome.route.node or None,
+                error=outcome.error or None,
+                cause=outcome.root_cause_outcome.cause or None,
+                duration=outcome.latency / SECOND,
+                backend=outcome.calls[-1].task if is_forwarded else None,
+                backend_node=outcome.calls[-1].route.node if is_forwarded else None,
+            ),
         )
         request.on_outcome(outcome)

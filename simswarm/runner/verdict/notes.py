@@ -12,6 +12,7 @@ from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.loading.lint import format_unused_image_warnings
 from simswarm.swarm.base.time import SECOND, format_duration
+from simswarm.swarm.base.trace.consensus import StoreWedged
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.defaults import WEDGE_TIMEOUT
 from simswarm.swarm.model.objects import TaskState
@@ -76,7 +77,7 @@ def report_lost_quorum(run: RunFacts) -> Iterator[Remark]:
 
 def report_stalled_store(run: RunFacts) -> Iterator[Remark]:
     """Yield a note if a leader has found its store stalled, even before t = 0."""
-    stalls = [record for record in run.world.trace if record.kind == "store.wedged"]
+    stalls = [record for record in run.world.trace if isinstance(record, StoreWedged)]
     if not stalls:
         return
     first = stalls[0]
@@ -94,7 +95,7 @@ def report_memory_leaks(run: RunFacts) -> Iterator[Remark]:
 
     A service that has already had an OOM kill needs no longer run to show one.
     """
-    killed = {record.get("service") for record in run.simulation.view.truth.oom_kills}
+    killed = {record.service for record in run.simulation.view.truth.oom_kills}
     for node, host in run.world.hosts.items():
         if not isinstance(host, Host) or (kill := host.engine.memory.predict_kill()) is None:
             continue

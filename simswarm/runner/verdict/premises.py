@@ -22,7 +22,8 @@ from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.moments import AfterEvent
 from simswarm.scenario.grammar.variables import LAST_COMMAND
 from simswarm.scenario.model import Event, Scenario
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded
 
 MAY_FAIL_HINT = "if that is intended, add 'may_fail: true' to the event"
 JOIN_TOKEN_HINT = (
@@ -127,6 +128,6 @@ def _was_error_response_observed(
     latest = {
         record.node: record.t_ns
         for record in trace
-        if record.kind == "call" and record.t_ns <= start
+        if isinstance(record, CallEnded) and record.t_ns <= start
     }
     return any(latest.get(node, at) <= at <= end for node, at in responses)

@@ -52,9 +52,9 @@ from simswarm.scenario.model.machines import (
     PlatformField,
 )
 from simswarm.scenario.model.topology import Topology
-from simswarm.swarm.base.engine import VolumeOperation
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import HOUR, MILLISECOND, SECOND, Duration, format_duration
+from simswarm.swarm.base.trace.nodes import VolumeOperation
 from simswarm.swarm.base.values import Labels, Value, labels
 from simswarm.swarm.manager.controlapi.secrets_configs import validate_secret_or_config
 from simswarm.swarm.manager.controlapi.validation import validate_name

@@ -25,9 +25,10 @@ from simswarm.scenario.grammar.targets import (
 )
 from simswarm.scenario.model.applications import SHORTEST_PERIOD, Retries
 from simswarm.swarm.base.time import HOUR, SECOND
+from simswarm.swarm.base.trace.traffic import Via
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.specs import ServiceSpec
-from simswarm.worlds.sim.traffic.requests import BY_PORT, Via
+from simswarm.worlds.sim.traffic.requests import BY_PORT
 
 OUTSIDE = "outside"
 """The source of requests that come from outside the swarm."""

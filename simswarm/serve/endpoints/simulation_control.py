@@ -29,7 +29,9 @@ from simswarm.serve.streams import POLL_SECONDS, Chunks, Stream
 from simswarm.serve.timestamps import Timestamps
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration, parse_duration
-from simswarm.swarm.base.trace_schema import match_kinds
+from simswarm.swarm.base.trace.committed import TaskRecord
+from simswarm.swarm.base.trace.kinds import match_kinds
+from simswarm.swarm.base.trace.scenario import UpdateStuck
 
 TRACE_BATCH_SIZE = 1000
 CONVERGENCE_TIMEOUT: Duration = 10 * MINUTE
@@ -299,8 +301,8 @@ async def _stream_trace(request: ApiRequest) -> Response:
             batch = request.session.world.trace[position : position + TRACE_BATCH_SIZE]
             for number, record in enumerate(batch, position):
                 position = number + 1
-                nodes = ("", record.node, record.get("assigned", None))
-                if record.kind in kinds and node in nodes:
+                assigned = record.assigned if isinstance(record, TaskRecord | UpdateStuck) else None
+                if record.kind in kinds and node in ("", record.node, assigned):
                     yield b"id: %d\ndata: %b\n\n" % (number, record.line())
             if len(batch) < TRACE_BATCH_SIZE and not follows:
                 return

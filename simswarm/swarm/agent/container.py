@@ -28,11 +28,18 @@ from simswarm.swarm.base.engine import (
     ContainerFile,
     ContainerMount,
     EngineOutcome,
-    VolumeOperation,
 )
 from simswarm.swarm.base.entropy import combine_ids
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.trace.nodes import (
+    ConfigDelivered,
+    ConfigRemoved,
+    SecretDelivered,
+    SecretRemoved,
+    TaskAwaitsVolumes,
+    VolumeOperation,
+)
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.base.volume_queue import PluginResult, VolumeQueue
 from simswarm.swarm.model.defaults import STOP_GRACE
@@ -151,21 +158,23 @@ class NodeDependencies:
     def _store_dependency(self, key: SecretOrConfigKey, item: SecretOrConfig, service: str) -> None:
         if key not in self.secrets_and_configs:
             self._services[key] = service
-            self._trace_dependency(item, "delivered", service)
+            self._trace_dependency(item, service, is_delivered=True)
         self.secrets_and_configs[key] = item
 
     def _drop_dependency(self, key: SecretOrConfigKey) -> None:
         item = self.secrets_and_configs.pop(key, None)
         if item is not None:
-            self._trace_dependency(item, "removed", self._services.pop(key))
+            self._trace_dependency(item, self._services.pop(key), is_delivered=False)
 
-    def _trace_dependency(self, item: SecretOrConfig, event: str, service: str) -> None:
+    def _trace_dependency(self, item: SecretOrConfig, service: str, *, is_delivered: bool) -> None:
         digest = fingerprint(item.spec.data)
         name = item.spec.name
         if isinstance(item, Secret):
-            self._out.observe(f"secret.{event}", secret=name, service=service, sha256=digest)
+            secret_record = SecretDelivered if is_delivered else SecretRemoved
+            self._out.observe(secret_record(secret=name, service=service, sha256=digest))
         else:
-            self._out.observe(f"config.{event}", config=name, service=service, sha256=digest)
+            config_record = ConfigDelivered if is_delivered else ConfigRemoved
+            self._out.observe(config_record(config=name, service=service, sha256=digest))
 
 
 def get_mount_path(kind: SecretOrConfigKind, reference: Reference) -> str:
@@ -344,11 +353,12 @@ class NodeVolumes:
         if ",".join(missing) != self._missing_by_task.get(task.id, ""):
             self._missing_by_task[task.id] = ",".join(missing)
             self._out.observe(
-                "task.awaits",
-                task=task.id,
-                service=task.service_name,
-                slot=task.slot,
-                volumes=self._missing_by_task[task.id],
+                TaskAwaitsVolumes(
+                    task=task.id,
+                    service=task.service_name,
+                    slot=task.slot,
+                    volumes=self._missing_by_task[task.id],
+                )
             )
         return not missing
 

@@ -19,8 +19,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
+from typing import Literal
 
 from simswarm.swarm.base.effects import Outbox
+from simswarm.swarm.base.trace.containers import NetworkCopyChanged
 from simswarm.swarm.model.networks import Attachment, format_overlap_error, has_overlap
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.model.versions import Rules
@@ -102,9 +104,11 @@ class NetworkCopies:
             self._conflicting_names.remove(network.name)
             self._has_freed_name = True
 
-    def _trace_network_action(self, network: Attachment, action: str) -> None:
+    def _trace_network_action(
+        self, network: Attachment, action: Literal["create", "destroy"]
+    ) -> None:
         self._out.observe(
-            "engine.network", network=network.name, id=network.network_id, action=action
+            NetworkCopyChanged(network=network.name, id=network.network_id, action=action)
         )
 
 

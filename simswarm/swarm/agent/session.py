@@ -32,6 +32,7 @@ from typing import Protocol
 from simswarm.swarm.base.effects import Address, Channel, Outbox, TimerKey, Token
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.trace.nodes import SessionChanged
 from simswarm.swarm.model.defaults import (
     DISPATCHER_RPC_TIMEOUT,
     SESSION_BACKOFF_INITIAL,
@@ -278,7 +279,7 @@ class Session:
         was_open = self.phase is Phase.OPEN
         self.phase = Phase.WAITING
         if was_open:
-            self._out.observe("agent.session", manager=self.target, to="closed", message=reason)
+            self._out.observe(SessionChanged(manager=self.target, to="closed", message=reason))
             self._owner.on_session_lost()
 
     def _on_session_message(self, message: dispatcher.SessionMessage) -> None:
@@ -287,7 +288,7 @@ class Session:
             self.id = message.session_id
             self._backoff = 0
             self._heartbeat_frame = codec.encode(dispatcher.Heartbeat(self._node_id, self.id))
-            self._out.observe("agent.session", manager=self.target, to="open", message="")
+            self._out.observe(SessionChanged(manager=self.target, to="open", message=""))
             self._send_heartbeat()
             self._open_assignment_stream()
             self._owner.on_registered()

@@ -35,13 +35,13 @@ from simswarm.swarm.base.engine import (
     LocalSubnets,
 )
 from simswarm.swarm.base.time import Duration, Instant, Now
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value
 
 Address: TypeAlias = str
 """The address of a node, which is its name (`m1`). Live runs map it to a socket."""
 Token: TypeAlias = int
 """The sequence number of a disk write since the node's last boot; 0 means no write."""
-Field: TypeAlias = str | int | float | bool | tuple[str | int | float, ...] | None
 
 STREAM_QUEUE_LIMIT = 4096
 """Maximum number of messages that wait for one peer on one channel.
@@ -323,10 +323,9 @@ class UseCredentials(Value, frozen=True, tag="use-credentials"):
 
 
 class Observe(Value, frozen=True, tag="observe"):
-    """An effect that adds a record to the trace: a kind such as `task.state`, and its fields."""
+    """An effect that adds a record to the trace."""
 
-    kind: str
-    fields: tuple[tuple[str, Field], ...]
+    record: TraceRecord
 
 
 class Halt(Value, frozen=True, tag="halt"):
@@ -455,9 +454,9 @@ class Outbox:
         """Set the node's TLS certificate, private key and trusted root certificates."""
         self._effects.append(UseCredentials(certificate, key, trust))
 
-    def observe(self, kind: str, **fields: Field) -> None:
+    def observe(self, record: TraceRecord) -> None:
         """Add a record to the trace."""
-        self._effects.append(Observe(kind, tuple(fields.items())))
+        self._effects.append(Observe(record))
 
     def halt(self, reason: str) -> None:
         """Stop this node, because it can't continue correctly."""

@@ -15,9 +15,9 @@ Source: moby daemon/cluster/executor/container (controller.go, adapter.go).
 
 from __future__ import annotations
 
-from typing import Literal
-
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.trace.containers import ContainerFields
+from simswarm.swarm.base.trace.nodes import VolumeOperation
 from simswarm.swarm.base.values import Labels, Value
 
 
@@ -192,14 +192,9 @@ class ContainerConfig(Value, frozen=True):
         return self.health is not None and not self.health.is_off
 
     @property
-    def trace_fields(self) -> tuple[tuple[str, str | int | None], ...]:
+    def trace_fields(self) -> ContainerFields:
         """The fields that identify this container in trace records."""
-        return (
-            ("task", self.task),
-            ("service", self.service),
-            ("slot", self.slot),
-            ("image", self.image),
-        )
+        return {"task": self.task, "service": self.service, "slot": self.slot, "image": self.image}
 
 
 class ContainerRef(Value, frozen=True):
@@ -264,10 +259,6 @@ class ReadLog(ContainerRef, frozen=True, tag=7):
     since: Instant = 0
     """The earliest timestamp of the lines to read, on the node's wall clock."""
     follow: bool = False
-
-
-VolumeOperation = Literal["create", "delete", "publish", "unpublish", "mount", "unmount"]
-"""Operations of a CSI plugin. `publish` attaches a volume to a node, `mount` mounts it there."""
 
 
 class CallVolumePlugin(Value, frozen=True, tag=8):

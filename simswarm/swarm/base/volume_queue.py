@@ -25,6 +25,7 @@ from typing import Protocol
 from simswarm.swarm.base.effects import Outbox, TimerKey
 from simswarm.swarm.base.engine import CallVolumePlugin, EngineOutcome, Failed
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration
+from simswarm.swarm.base.trace.nodes import VolumePluginAsked
 
 TIME_LIMIT: Duration = 15 * SECOND
 """The timeout for all commands of one attempt on a volume."""
@@ -117,12 +118,13 @@ class VolumeQueue:
         """Record a plugin's result in the trace. Return its error message, or "" on success."""
         error = outcome.error if isinstance(outcome, Failed) else ""
         self._out.observe(
-            "volume.plugin",
-            volume=command.volume,
-            plugin=command.plugin,
-            action=command.operation,
-            subject=node_name,
-            message=error,
+            VolumePluginAsked(
+                volume=command.volume,
+                plugin=command.plugin,
+                action=command.operation,
+                subject=node_name,
+                message=error,
+            )
         )
         return error
 

@@ -45,6 +45,8 @@ from simswarm.swarm.base.effects import (
 )
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, Unavailable
+from simswarm.swarm.base.trace.consensus import RaftTimedOut
+from simswarm.swarm.base.trace.nodes import MessageMalformed, MessageRefused
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.ca.bootstrap import (
     InitialSwarmState,
@@ -309,7 +311,7 @@ class Manager:
         consensus.on_peer_lost(peer, Channel.BULK if is_snapshot else Channel.CONSENSUS)
         if timeout.is_persistent:
             consensus.group.mark_temporarily_unreachable(consensus.raw.raft, peer)
-        self._out.observe("raft.timeout", subject=peer, snapshot=is_snapshot)
+        self._out.observe(RaftTimedOut(subject=peer, snapshot=is_snapshot))
         consensus.process_ready()
 
     def prepare_new_cluster(self) -> None:
@@ -493,7 +495,7 @@ class Manager:
         try:
             inner = codec.decode(message.frame)
         except RemoteProtocolError as error:
-            self._out.observe("net.malformed", source=source, message=error.message)
+            self._out.observe(MessageMalformed(source=source, message=error.message))
             return
         kind = type(inner)
         route = Route(message.origin, source)
@@ -520,7 +522,7 @@ class Manager:
     def _refuse_removed_node(self, route: Route, identity: Identity, message: Message) -> None:
         """Refuse a removed node's message. Only the node's agent receives an error response."""
         text = format_node_removed_error(identity.node_id)
-        self._out.observe("net.refused", source=route.origin, message=text)
+        self._out.observe(MessageRefused(source=route.origin, message=text))
         if type(message) in _FROM_AGENT:
             session_id = cast("FromAgent", message).session_id
             refused = SessionRefused(session_id, "permission denied", text)

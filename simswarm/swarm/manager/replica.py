@@ -36,6 +36,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import NotLeader, ProposalTooLarge, StorageCorrupt
 from simswarm.swarm.base.records import frame_file, recover
 from simswarm.swarm.base.time import Instant, Now
+from simswarm.swarm.base.trace.consensus import StoreWedged
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.config import Member, NodeConfig, RaftMemberConfig
 from simswarm.swarm.model.defaults import MAX_PROPOSAL_BYTES, WEDGED_HANDOVER_PERIOD
@@ -231,7 +232,7 @@ class Replica:
             return
         self._next_handover = now + WEDGED_HANDOVER_PERIOD
         successor = self.transfer_leadership()
-        self._out.observe("store.wedged", successor=None if successor is None else successor.name)
+        self._out.observe(StoreWedged(successor=None if successor is None else successor.name))
 
     # ── the store's proposer ─────────────────────────────────────────────────────────────────
 

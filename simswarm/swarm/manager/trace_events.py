@@ -16,21 +16,47 @@ Engine records (`engine.*`) and Raft records are emitted elsewhere.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from operator import attrgetter
-from typing import Protocol
+from typing import Protocol, TypedDict
 
-from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.trace.committed import (
+    AddressesAllocated,
+    NodeAvailabilityChanged,
+    NodeRemoved,
+    NodeRoleChanged,
+    NodeStateChanged,
+    ServiceSpecChanged,
+    SpecAction,
+    TaskMessageChanged,
+    TaskRemoved,
+    TaskStateChanged,
+    UpdateStateChanged,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.objects import STATE_NAMES, Node, Service, Task, TaskState
 from simswarm.swarm.model.specs import ReplicatedJob, format_mode, get_desired_task_count
+from simswarm.swarm.model.state_names import (
+    AVAILABILITY_NAMES,
+    NODE_ROLE_NAMES,
+    NODE_STATE_NAMES,
+    UPDATE_STATE_NAMES,
+)
 from simswarm.swarm.store import Change, Created, Deleted, Updated
 from simswarm.swarm.store.tables import T
 
-_NODE_RECORDS = {
-    "node.state": attrgetter("status.state"),
-    "node.availability": attrgetter("spec.availability"),
-    "node.role": attrgetter("role"),
-}
-"""The kinds of trace records about a node, each with the node field whose changes it reports."""
+
+class _TaskFields(TypedDict):
+    """The arguments of `TaskRecord`."""
+
+    task: str
+    service: str
+    slot: int | None
+    assigned: str | None
+
+
+class _NodeFields(TypedDict):
+    subject: str
+    id: str
+    index: int
 
 
 class ObjectReader(Protocol):
@@ -42,7 +68,7 @@ class ObjectReader(Protocol):
 class TraceSink(Protocol):
     """A sink for trace records. Implemented by the outbox."""
 
-    def observe(self, kind: str, **fields: Field) -> None: ...
+    def observe(self, record: TraceRecord) -> None: ...
 
 
 class TraceObserver:
@@ -71,33 +97,41 @@ class TraceObserver:
         status = task.status
         state = STATE_NAMES[task.status.state]
         if type(change) is Deleted:
-            self._record_task("task.removed", task, ("state", state), ("index", index))
+            self._out.observe(TaskRemoved(**self._identify(task), state=state, index=index))
             return
         old = _get_previous_object(change, task)
-        texts = ("message", status.message), ("error", status.error)
         if (
             old is not None
             and old.status.state is status.state
             and old.desired_state is task.desired_state
         ):
             if (old.status.message, old.status.error) != (status.message, status.error):
-                self._record_task("task.message", task, ("state", state), *texts, ("index", index))
+                self._out.observe(
+                    TaskMessageChanged(
+                        **self._identify(task),
+                        state=state,
+                        message=status.message,
+                        error=status.error,
+                        index=index,
+                    )
+                )
             return
         was_new = old is None or old.status.state is TaskState.NEW
         if was_new and status.state is TaskState.PENDING:
             self._record_addresses(task, index)
-        self._record_task(
-            "task.state",
-            task,
-            ("image", task.spec.container.image),
-            ("from", None if old is None else STATE_NAMES[old.status.state]),
-            ("to", state),
-            ("desired", STATE_NAMES[task.desired_state]),
-            *texts,
-            ("exit_code", None if status.container is None else status.container.exit_code),
-            ("iteration", task.job_iteration),
-            ("index", index),
+        record = TaskStateChanged(
+            **self._identify(task),
+            image=task.spec.container.image,
+            previous=None if old is None else STATE_NAMES[old.status.state],
+            to=state,
+            desired=STATE_NAMES[task.desired_state],
+            message=status.message,
+            error=status.error,
+            exit_code=None if status.container is None else status.container.exit_code,
+            iteration=task.job_iteration,
+            index=index,
         )
+        self._out.observe(record)
 
     def _record_addresses(self, task: Task, index: int) -> None:
         addresses = tuple(
@@ -106,16 +140,15 @@ class TraceObserver:
             for address in network.addresses
         )
         if addresses:
-            self._out.observe("allocator.addresses", task=task.id, addresses=addresses, index=index)
+            self._out.observe(AddressesAllocated(task=task.id, addresses=addresses, index=index))
 
-    def _record_task(self, kind: str, task: Task, *fields: tuple[str, Field]) -> None:
-        identity = (
-            ("task", task.id),
-            ("service", task.service_name),
-            ("slot", self._get_slot_number(task)),
-            ("assigned", self._get_node_name(task.node_id)),
-        )
-        self._out.observe(kind, **dict(identity + fields))
+    def _identify(self, task: Task) -> _TaskFields:
+        return {
+            "task": task.id,
+            "service": task.service_name,
+            "slot": self._get_slot_number(task),
+            "assigned": self._get_node_name(task.node_id),
+        }
 
     def _get_slot_number(self, task: Task) -> int | None:
         """Return the slot number to record, or None for per-node tasks. Job slots start at 0."""
@@ -125,18 +158,38 @@ class TraceObserver:
         return 0 if service is not None and isinstance(service.spec.mode, ReplicatedJob) else None
 
     def _on_node(self, node: Node, change: Change, index: int) -> None:
+        fields: _NodeFields = {"subject": node.name, "id": node.id, "index": index}
         if isinstance(change, Deleted):
-            self._out.observe("node.removed", subject=node.name, id=node.id, index=index)
+            self._out.observe(NodeRemoved(**fields))
             return
         old = _get_previous_object(change, node)
-        for kind, read in _NODE_RECORDS.items():
-            if old is None or read(old) != read(node):
-                changed: dict[str, Field] = {
-                    "from": None if old is None else read(old).name.lower(),
-                    "to": read(node).name.lower(),
-                    "message": node.status.message if kind == "node.state" else "",
-                }
-                self._out.observe(kind, subject=node.name, **changed, id=node.id, index=index)
+        if old is None or old.status.state != node.status.state:
+            self._out.observe(
+                NodeStateChanged(
+                    **fields,
+                    previous=None if old is None else NODE_STATE_NAMES[old.status.state],
+                    to=NODE_STATE_NAMES[node.status.state],
+                    message=node.status.message,
+                )
+            )
+        if old is None or old.spec.availability != node.spec.availability:
+            self._out.observe(
+                NodeAvailabilityChanged(
+                    **fields,
+                    previous=None if old is None else AVAILABILITY_NAMES[old.spec.availability],
+                    to=AVAILABILITY_NAMES[node.spec.availability],
+                    message="",
+                )
+            )
+        if old is None or old.role != node.role:
+            self._out.observe(
+                NodeRoleChanged(
+                    **fields,
+                    previous=None if old is None else NODE_ROLE_NAMES[old.role],
+                    to=NODE_ROLE_NAMES[node.role],
+                    message="",
+                )
+            )
 
     def _on_service(self, service: Service, change: Change, index: int) -> None:
         old = _get_previous_object(change, service)
@@ -153,25 +206,27 @@ class TraceObserver:
         state = None if status is None else status.state
         if old_state != state:
             self._out.observe(
-                "service.update",
-                service=service.spec.name,
-                **{"from": None if old_state is None else old_state.name.lower()},
-                to=None if state is None else state.name.lower(),
-                message="" if status is None else status.message,
-                index=index,
+                UpdateStateChanged(
+                    service=service.spec.name,
+                    previous=None if old_state is None else UPDATE_STATE_NAMES[old_state],
+                    to=None if state is None else UPDATE_STATE_NAMES[state],
+                    message="" if status is None else status.message,
+                    index=index,
+                )
             )
 
-    def _record_spec(self, service: Service, action: str, index: int) -> None:
+    def _record_spec(self, service: Service, action: SpecAction, index: int) -> None:
         mode = service.spec.mode
         self._out.observe(
-            "service.spec",
-            service=service.spec.name,
-            action=action,
-            mode=format_mode(mode),
-            replicas=get_desired_task_count(mode),
-            image=service.spec.task.container.image,
-            iteration=_get_iteration(service),
-            index=index,
+            ServiceSpecChanged(
+                service=service.spec.name,
+                action=action,
+                mode=format_mode(mode),
+                replicas=get_desired_task_count(mode),
+                image=service.spec.task.container.image,
+                iteration=_get_iteration(service),
+                index=index,
+            )
         )
 
     def _get_node_name(self, node_id: str) -> str | None:

@@ -25,13 +25,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
-from simswarm.swarm.base.engine import (
-    CallVolumePlugin,
-    Done,
-    EngineOutcome,
-    Failed,
-    VolumeOperation,
-)
+from simswarm.swarm.base.engine import CallVolumePlugin, Done, EngineOutcome, Failed
+from simswarm.swarm.base.trace.nodes import VolumeOperation
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.base.volume_queue import PluginResult, VolumeQueue
 from simswarm.swarm.manager.work_queue import ControlLoop, Leadership

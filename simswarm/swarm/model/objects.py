@@ -9,9 +9,11 @@ Source: swarmkit api/objects.proto.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import IntEnum
 
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.committed import TaskStateName
 from simswarm.swarm.base.values import Labels, Value, label, replace
 from simswarm.swarm.model.networks import (
     VXLAN_IDS,
@@ -92,7 +94,22 @@ class TaskState(IntEnum):
     ORPHANED = 832
 
 
-STATE_NAMES: dict[TaskState, str] = {state: state.name.lower() for state in TaskState}
+STATE_NAMES: Mapping[TaskState, TaskStateName] = {
+    TaskState.NEW: "new",
+    TaskState.PENDING: "pending",
+    TaskState.ASSIGNED: "assigned",
+    TaskState.ACCEPTED: "accepted",
+    TaskState.PREPARING: "preparing",
+    TaskState.READY: "ready",
+    TaskState.STARTING: "starting",
+    TaskState.RUNNING: "running",
+    TaskState.COMPLETE: "complete",
+    TaskState.SHUTDOWN: "shutdown",
+    TaskState.FAILED: "failed",
+    TaskState.REJECTED: "rejected",
+    TaskState.REMOVE: "remove",
+    TaskState.ORPHANED: "orphaned",
+}
 """Lower-case names, as in the API and the trace."""
 
 

@@ -15,6 +15,7 @@ from typing import Literal
 
 from simswarm.swarm.base.engine import NO_OPTIONS, ContainerOptions, HealthCheck
 from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.trace.committed import ModeName
 from simswarm.swarm.base.values import Labels, Value, labels, replace
 from simswarm.swarm.model.defaults import ADDRESS_POOL, SUBNET_SIZE
 from simswarm.swarm.model.networks import NetworkReference
@@ -221,7 +222,7 @@ class GlobalJob(Value, frozen=True, tag="global-job"):
 ServiceMode = Replicated | Global | ReplicatedJob | GlobalJob
 
 
-def format_mode(mode: ServiceMode) -> str:
+def format_mode(mode: ServiceMode) -> ModeName:
     """Return Docker's name for a service mode, such as `replicated-job`."""
     match mode:
         case Replicated():

@@ -29,10 +29,12 @@ from simswarm.swarm.base.effects import Address, Channel, Outbox, TimerKey, Toke
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec, Unavailable
 from simswarm.swarm.base.time import HOUR, MILLISECOND, MINUTE, SECOND, Duration
+from simswarm.swarm.base.trace.nodes import CertificateRenewed, JoinRefused
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.defaults import SESSION_BACKOFF_INITIAL, SESSION_BACKOFF_MAX
 from simswarm.swarm.model.specs import Availability
+from simswarm.swarm.model.state_names import NODE_ROLE_NAMES
 from simswarm.swarm.node.credentials import (
     IDENTITY_FILE,
     Credentials,
@@ -245,7 +247,7 @@ class Enrolment:
             self._backoff = 0
             self._schedule_renewal(credentials)
         if before is not None and before.key != credentials.key:
-            self._out.observe("node.renewed", role=credentials.role.name.lower())
+            self._out.observe(CertificateRenewed(role=NODE_ROLE_NAMES[credentials.role]))
         if before != credentials:
             self._on_credentials_issued(before, credentials)
 
@@ -380,7 +382,7 @@ class Enrolment:
         self.phase = Phase.FAILED
         self.last_error = reason
         self._out.cancel_timer(_RETRY_TIMER)
-        self._out.observe("node.join", result="refused", message=reason)
+        self._out.observe(JoinRefused(result="refused", message=reason))
 
     def _schedule_renewal(self, credentials: Credentials) -> None:
         self._out.set_timer(

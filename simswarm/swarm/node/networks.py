@@ -14,13 +14,22 @@ libnetwork agent.go (addServiceInfoToCluster, handleEpTableEvent).
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
+from typing import Literal
 
 import msgspec
 
 from simswarm.swarm.base.effects import Address, Channel, Outbox, TimerKey
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.gossip import (
+    GossipKeysRotated,
+    GossipUnreadable,
+    MemberStateChanged,
+    MemberStateName,
+    OverlayMembershipChanged,
+    ServiceRecordChanged,
+)
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.gossip.agent import GossipAgent, GossipMessage
 from simswarm.swarm.gossip.discovery import Endpoint, IngressPort, ServiceDiscovery
@@ -40,6 +49,13 @@ PEERS = "overlay_peer_table"
 INGRESS = "ingress"
 CLIENT = "client@"
 """The prefix added to a node's address to form the pseudo-address of a standalone client."""
+
+_STATE_NAMES: Mapping[MemberState, MemberStateName] = {
+    MemberState.ALIVE: "alive",
+    MemberState.SUSPECT: "suspect",
+    MemberState.DEAD: "dead",
+    MemberState.LEFT: "left",
+}
 
 
 class EndpointRow(Value, frozen=True):
@@ -135,7 +151,7 @@ class NodeNetworks:
             self._unreadable.discard(source)
         elif keys.primary and message.key and source not in self._unreadable:
             self._unreadable.add(source)
-            self._out.observe("gossip.unreadable", source=source, key=message.key)
+            self._out.observe(GossipUnreadable(source=source, key=message.key))
         self.gossip.receive(source, message, self._out.now.mono)
 
     def on_gossip_keys(self, keys: Iterable[NetworkKey]) -> None:
@@ -143,7 +159,9 @@ class NodeNetworks:
         ring = self.gossip.keys
         had_keys = bool(ring.installed)
         if ring.follow(key.lamport for key in keys if key.subsystem == GOSSIP_KEYS) and had_keys:
-            self._out.observe("gossip.keys", primary=ring.primary, installed=tuple(ring.installed))
+            self._out.observe(
+                GossipKeysRotated(primary=ring.primary, installed=tuple(ring.installed))
+            )
 
     def on_session(self, node: Node, managers: Collection[Address]) -> None:
         """Join the gossip group through the managers, and the networks that this node is on."""
@@ -384,12 +402,14 @@ class NodeNetworks:
                 states[name] = MemberState.LEFT
         after = min(states.values(), default=MemberState.LEFT)
         if after is not before:
-            change = {
-                "from": None if before is None else before.name.lower(),
-                "to": after.name.lower(),
-            }
+            previous = None if before is None else _STATE_NAMES[before]
             self._out.observe(
-                "gossip.member", subject=member.address, **change, incarnation=member.incarnation
+                MemberStateChanged(
+                    subject=member.address,
+                    previous=previous,
+                    to=_STATE_NAMES[after],
+                    incarnation=member.incarnation,
+                )
             )
 
     # ── tables of this node ──────────────────────────────────────────────────────────────────
@@ -406,20 +426,25 @@ class NodeNetworks:
         self.discovery.remove(row.endpoint)
         self._trace_service_record(row, "remove")
 
-    def _trace_service_record(self, row: EndpointRow, action: str) -> None:
+    def _trace_service_record(
+        self, row: EndpointRow, action: Literal["add", "disable", "remove"]
+    ) -> None:
         endpoint = row.endpoint
         self._out.observe(
-            "overlay.record",
-            network=row.network,
-            service=endpoint.service,
-            task=endpoint.id,
-            address=endpoint.address,
-            action=action,
-            name=endpoint.name,
+            ServiceRecordChanged(
+                network=row.network,
+                service=endpoint.service,
+                task=endpoint.id,
+                address=endpoint.address,
+                action=action,
+                name=endpoint.name,
+            )
         )
 
-    def _trace_network_action(self, network: str, action: str) -> None:
-        self._out.observe("overlay.network", network=self._network_names[network], action=action)
+    def _trace_network_action(self, network: str, action: Literal["join", "leave"]) -> None:
+        self._out.observe(
+            OverlayMembershipChanged(network=self._network_names[network], action=action)
+        )
 
     def _get_or_create_overlay(self, network: str) -> OverlayPeers:
         if network not in self.overlays:

@@ -55,6 +55,7 @@ from simswarm.swarm.base.engine import LocalSubnets
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import RemoteProtocolError, StorageCorrupt
 from simswarm.swarm.base.time import Now
+from simswarm.swarm.base.trace.nodes import MessageMalformed, MessageRefused
 from simswarm.swarm.gossip.agent import GossipMessage
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig
@@ -185,7 +186,7 @@ class Node:
         try:
             message = self._out.share(codec.decode(delivery.frame))
         except RemoteProtocolError as error:
-            self._out.observe("net.malformed", source=source, message=error.message)
+            self._out.observe(MessageMalformed(source=source, message=error.message))
             return
         credentials = lifecycle.enrolment.credentials
         kind = type(message)
@@ -195,7 +196,7 @@ class Node:
                 self._on_refused_by_worker(source)
             else:
                 text = f"{kind.__name__} from {identity.name}"
-                self._out.observe("net.refused", source=source, message=text)
+                self._out.observe(MessageRefused(source=source, message=text))
                 if kind in _FROM_CA and not identity.node_id:
                     lifecycle.enrolment.on_unverified_response(source)
         elif kind not in _NOT_FOR_MANAGER:

@@ -25,6 +25,7 @@ import msgspec
 from simswarm.swarm.base.effects import Address, Channel
 from simswarm.swarm.base.errors import InvalidSpec, StorageCorrupt
 from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.trace.consensus import MembershipAction
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.config import Member
 from simswarm.swarm.model.defaults import (
@@ -316,7 +317,9 @@ class Group:
         return raft.ticks - max(progress.last_contact, 0) <= SILENT_TICKS_LIMIT
 
 
-def diff_memberships(before: Membership, after: Membership) -> Iterator[tuple[RaftID, str]]:
+def diff_memberships(
+    before: Membership, after: Membership
+) -> Iterator[tuple[RaftID, MembershipAction]]:
     """Yield (Raft id, action) for each member that differs between two configurations.
 
     The members are yielded in order of id.

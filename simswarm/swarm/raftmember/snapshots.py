@@ -29,6 +29,7 @@ import msgspec
 from simswarm.swarm.base.effects import Outbox, TimerKey, Token, WriteMode
 from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.records import recover
+from simswarm.swarm.base.trace.consensus import SnapshotStored
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.pki.encryption import Encrypter
 from simswarm.swarm.raft import Index, InstallSnapshot, Membership, RaftID, RawNode, Snapshot, Term
@@ -412,11 +413,12 @@ class Snapshotter:
         if origin is _SnapshotOrigin.OWN:
             self._remove_files(self._wal.drop_segments_before(snapshot.index - self._keep + 1))
         self._out.observe(
-            "raft.snapshot",
-            index=snapshot.index,
-            term=snapshot.term,
-            action=origin.value,
-            bytes=len(snapshot.data),
+            SnapshotStored(
+                index=snapshot.index,
+                term=snapshot.term,
+                action=origin.value,
+                bytes=len(snapshot.data),
+            )
         )
 
     @property

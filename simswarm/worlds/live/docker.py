@@ -62,6 +62,7 @@ from simswarm.swarm.base.engine import (
 )
 from simswarm.swarm.base.errors import Unavailable, Unsupported
 from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.trace.containers import ContainerAction
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, privileges
 from simswarm.worlds.live.contexts import DEFAULT_CONTEXT, LOCAL_SOCKET, get_context_variables
 from simswarm.worlds.live.docker_arguments import build_host_options, healthcheck, log_config, mount
@@ -88,7 +89,13 @@ SLOT = "simswarm.slot"
 IMAGE = "simswarm.image"
 CHECKED = "simswarm.checked"
 _CONNECTION_ERRORS = (requests.RequestException, HTTPError, ConnectionError)
-_ACTIONS = {"create": "create", "start": "start", "die": "die", "stop": "stop", "destroy": "remove"}
+_ACTIONS: dict[str, ContainerAction] = {
+    "create": "create",
+    "start": "start",
+    "die": "die",
+    "stop": "stop",
+    "destroy": "remove",
+}
 
 
 def get_docker_environment(context: str | None) -> Mapping[str, str]:

@@ -36,7 +36,6 @@ from simswarm.swarm.base.effects import (
     Effect,
     EngineEvent,
     EngineResult,
-    Field,
     Halt,
     Identity,
     Input,
@@ -57,6 +56,14 @@ from simswarm.swarm.base.effects import (
 from simswarm.swarm.base.engine import ContainerConfig, ContainerEventPayload, EngineOutcome
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant, Now
+from simswarm.swarm.base.trace.containers import (
+    ContainerAction,
+    HealthChanged,
+    ListeningChanged,
+)
+from simswarm.swarm.base.trace.live import ResourceAwaited, StepWasSlow
+from simswarm.swarm.base.trace.messages import FrameDelivered, FrameDropped, FrameRecord, FrameSent
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.pki.verify import identify
 from simswarm.worlds.live.disk import LiveDisk
@@ -65,6 +72,7 @@ from simswarm.worlds.live.https_client import HTTPSClient
 from simswarm.worlds.live.sharedkey import Endpoint
 from simswarm.worlds.live.system import Clock
 from simswarm.worlds.live.timers import Timers
+from simswarm.worlds.live.traces import build_container_record
 from simswarm.worlds.live.transport import LOOPBACK, Transport
 from simswarm.worlds.sim.driver import Boot, SteppedNode
 from simswarm.worlds.sim.machine.write_barrier import WriteBarrier
@@ -78,7 +86,7 @@ INPUTS_PER_TURN = 64
 class DriverSink(Protocol):
     """Callbacks through which the driver reports to the enclosing node process."""
 
-    def record(self, at: Instant, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
+    def record(self, at: Instant, record: TraceRecord) -> None:
         """Write a trace record; `at` is on the monotonic clock."""
 
     def on_reply(self, call: int, frame: bytes, last: bool) -> None:
@@ -190,7 +198,7 @@ class Driver:
         self, source: Address, channel: Channel, frame: bytes, chain: bytes
     ) -> None:
         """Deliver a frame to the node, with the sender's identity derived from its certificates."""
-        self._trace_message("net.delivered", source, self.config.address, frame, "")
+        self._trace_message(FrameDelivered, source, self.config.address, frame, "")
         identity = identify(
             source, chain, self.transport.tls.trust, self._environment.clock.now().wall
         )
@@ -201,15 +209,23 @@ class Driver:
 
     def on_frame_dropped(self, target: Address, frame: bytes, reason: str) -> None:
         """Record in the trace that an outgoing frame was dropped."""
-        self._trace_message("net.dropped", self.config.address, target, frame, reason)
+        self._trace_message(FrameDropped, self.config.address, target, frame, reason)
 
     def _trace_message(
-        self, kind: str, source: Address, target: Address, frame: bytes, reason: str
+        self, kind: type[FrameRecord], source: Address, target: Address, frame: bytes, reason: str
     ) -> None:
         if self._environment.every_message:
             message, summary = describe_frame(frame)
-            route = {"source": source, "target": target, "message": message}
-            self.observe(kind, **route, size=len(frame), why=reason, id=None, summary=summary)
+            record = kind(
+                source=source,
+                target=target,
+                message=message,
+                size=len(frame),
+                why=reason,
+                id=None,
+                summary=summary,
+            )
+            self.observe(record)
 
     def on_engine_result(self, id: int, outcome: EngineOutcome) -> None:
         """Deliver the outcome of a container engine command to the node."""
@@ -219,35 +235,32 @@ class Driver:
         self._enqueue_input(EngineEvent(occurrence))
 
     def record_engine_action(
-        self, action: str, config: ContainerConfig, exit_code: int | None
+        self, action: ContainerAction, config: ContainerConfig, exit_code: int | None
     ) -> None:
         """Record a container lifecycle action, such as a start or an exit, in the trace."""
-        fields: dict[str, Field] = {"action": action, "exit_code": exit_code}
-        if action == "start":
-            fields |= {"healthy": False if config.is_checked else None, "listening": False}
-        self.observe("engine.container", **dict(config.trace_fields), **fields)
+        self.observe(build_container_record(action, config, exit_code))
 
     def record_health_result(self, config: ContainerConfig, *, healthy: bool) -> None:
         """Record the result of a health check."""
-        self.observe("engine.health", **dict(config.trace_fields), healthy=healthy)
+        self.observe(HealthChanged(**config.trace_fields, healthy=healthy))
 
     def record_listening_state(self, config: ContainerConfig, *, listening: bool) -> None:
         """Record that a container of the simulated engine starts or stops listening."""
-        self.observe("engine.listen", **dict(config.trace_fields), listening=listening)
+        self.observe(ListeningChanged(**config.trace_fields, listening=listening))
 
     def wall(self, t: Instant) -> Instant:
         """Convert a monotonic timestamp to wall-clock time."""
         now = self._environment.clock.now()
         return now.wall - (now.mono - t)
 
-    def observe(self, kind: str, **fields: Field) -> None:
+    def observe(self, record: TraceRecord) -> None:
         """Add a record to the trace."""
         if not self.dead:
-            self._sink.record(self._environment.clock.now().mono, kind, tuple(fields.items()))
+            self._sink.record(self._environment.clock.now().mono, record)
 
     def record_resource_wait(self, resource: str, seconds: float) -> None:
         """Record that the node had to wait for a system resource, such as the disk."""
-        self.observe("live.waited", what=resource, duration=seconds)
+        self.observe(ResourceAwaited(what=resource, duration=seconds))
 
     def _on_disk_write_completed(self, write: Write, error: str | None) -> None:
         self._enqueue_input(Written(write.token, error, write.owner))
@@ -289,7 +302,7 @@ class Driver:
         self._perform_effects(effects, now)
         if took > SLOW_STEP:
             name = type(input).__name__
-            self.observe("live.slow_step", input=name, duration=took / SECOND)
+            self.observe(StepWasSlow(input=name, duration=took / SECOND))
         if isinstance(input, Written) and input.error is not None and not self.dead:
             self._halt_node(f"write failed: {input.error}")
 
@@ -310,8 +323,8 @@ class Driver:
                 case Write(token=token):
                     self._barrier.on_write_started(token)
                     self.disk.write(effect)
-                case Observe(kind, fields):
-                    self._sink.record(now.mono, kind, fields)
+                case Observe(record):
+                    self._sink.record(now.mono, record)
                 case RunEngine(id, command, owner):
                     self._commands[id] = owner
                     self._environment.engine.submit(id, command)
@@ -338,7 +351,7 @@ class Driver:
         if isinstance(effect, Reply):
             self._sink.on_reply(effect.call, effect.frame, effect.last)
             return
-        self._trace_message("net.sent", self.config.address, effect.target, effect.frame, "")
+        self._trace_message(FrameSent, self.config.address, effect.target, effect.frame, "")
         if effect.channel is Channel.DATAGRAM:
             self.transport.send_datagram(effect.target, effect.frame)
         else:

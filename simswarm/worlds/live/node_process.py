@@ -36,7 +36,7 @@ from typing import Any, NoReturn
 from simswarm.extras import needed_by
 from simswarm.files.strategy_file import load_strategy
 from simswarm.files.userfiles import open_for_append, remove_file
-from simswarm.swarm.base.effects import Effect, Field, Identity
+from simswarm.swarm.base.effects import Effect, Identity
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import (
     RemoteProtocolError,
@@ -45,7 +45,7 @@ from simswarm.swarm.base.errors import (
     describe_os_error,
 )
 from simswarm.swarm.base.time import Instant, Now
-from simswarm.swarm.base.trace_schema import FULL_ONLY, check_fields
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig
@@ -222,11 +222,10 @@ class NodeProcess:
 
     # ── callbacks of the driver ──────────────────────────────────────────────────────────────
 
-    def record(self, at: Instant, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
+    def record(self, at: Instant, record: TraceRecord) -> None:
         """Write a trace record."""
-        check_fields(kind, tuple(dict(fields)))
-        if self._full or kind not in FULL_ONLY:
-            self._trace.add(Observed(at, kind, fields))
+        if self._full or not record.is_full_only:
+            self._trace.add(Observed(at, record))
             self._schedule_trace_flush()
 
     def on_changes(self, changes: Sequence[Change], index: int) -> None:

@@ -1,6 +1,6 @@
 """Write a node process's trace file in batches of JSON lines, and read it incrementally.
 
-    ["observed", at, "raft.role", [["role", "leader"], …]]
+    ["observed", at, {"kind": "raft.role", "role": "leader", …}]
     ["applied", at, 17, […]]        an entry that this manager applied: its index and changes
     ["raft", at, […]]               an activity of its Raft (`watch.py`)
     ["reached", at]                 the trace is complete up to here
@@ -25,10 +25,12 @@ from typing import Any
 import msgspec
 
 from simswarm.files.userfiles import open_for_append
-from simswarm.swarm.base.effects import Field
+from simswarm.swarm.base.engine import ContainerConfig
 from simswarm.swarm.base.errors import RemoteProtocolError
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.trace.containers import ContainerAction, ContainerChanged
+from simswarm.swarm.base.trace.kinds import AnyRecord
+from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.store import Change
 from simswarm.worlds.live.watch import RaftActivity
 
@@ -37,8 +39,7 @@ class Observed(Value, frozen=True, tag="observed"):
     """A trace record emitted by a node."""
 
     at: Instant
-    kind: str
-    fields: tuple[tuple[str, Field], ...]
+    record: AnyRecord
 
 
 class Applied(Value, frozen=True, tag="applied"):
@@ -184,3 +185,13 @@ class TraceReader:
         if self._file is not None:
             self._file.close()
             self._file = None
+
+
+def build_container_record(
+    action: ContainerAction, config: ContainerConfig, exit_code: int | None = None
+) -> ContainerChanged:
+    """Return the record of an action of a live engine on a container."""
+    record = ContainerChanged(**config.trace_fields, action=action, exit_code=exit_code)
+    if action != "start":
+        return record
+    return replace(record, healthy=False if config.is_checked else None, listening=False)

@@ -13,25 +13,38 @@ from collections.abc import Callable
 from itertools import count
 from typing import NamedTuple
 
-from simswarm.worlds.sim.recorder import Fields
+from simswarm.swarm.base.trace.faults import (
+    Fate,
+    FaultBegan,
+    FaultEnded,
+    Lose,
+    ProcessCrashed,
+    ProcessPaused,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 
 
 class _ActiveFault(NamedTuple):
     id: int
-    settings: Fields
+    settings: TraceRecord | None
 
 
 class FaultLog:
     """The active faults of a world. There is at most one of each kind for each subject."""
 
-    def __init__(self, record: Callable[[str, str, Fields], None]) -> None:
-        """Create an empty log. `record` adds a node's record of some kind to the trace."""
+    def __init__(self, record: Callable[[str, TraceRecord], None]) -> None:
+        """Create an empty log. `record` adds a node's record to the trace."""
         self._record = record
         self._ids = count(1)
-        self._active: dict[tuple[str, str, str | int], _ActiveFault] = {}
+        self._active: dict[tuple[str, type[TraceRecord], str | int], _ActiveFault] = {}
 
     def begin(
-        self, node: str, kind: str, *, subject: str | int = "", settings: Fields = ()
+        self,
+        node: str,
+        kind: type[TraceRecord],
+        *,
+        subject: str | int = "",
+        settings: TraceRecord | None = None,
     ) -> None:
         """Record that a fault begins, after the record that describes it.
 
@@ -39,31 +52,30 @@ class FaultLog:
             node: The affected node, or an empty string for a fault that isn't a node's.
             kind: The kind of the record that describes the fault.
             subject: Tells apart faults of one kind that have no node, such as a switch's name.
-            settings: The fault's values. An active fault with the same values continues, and one
-                with other values ends.
+            settings: That record. An active fault with an equal one continues, and any other ends.
         """
         active = self._active.get((node, kind, subject))
         if active is not None and active.settings == settings:
             return
         self.end(node, kind, subject=subject)
         fault = self._active[node, kind, subject] = _ActiveFault(next(self._ids), settings)
-        self._record(node, "fault.begin", (("id", fault.id), ("cause", kind)))
+        self._record(node, FaultBegan(id=fault.id, cause=kind.get_kind()))
 
-    def end(self, node: str, kind: str, *, subject: str | int = "") -> None:
+    def end(self, node: str, kind: type[TraceRecord], *, subject: str | int = "") -> None:
         """Record that a fault ends, if it is active. The arguments are those of `begin`."""
         if fault := self._active.pop((node, kind, subject), None):
-            self._record(node, "fault.end", (("id", fault.id),))
+            self._record(node, FaultEnded(id=fault.id))
 
-    def record_instant(self, node: str, kind: str) -> None:
+    def record_instant(self, node: str, kind: type[TraceRecord]) -> None:
         """Record a fault without a duration, after the record that describes it."""
         self.begin(node, kind, subject="instant")
         self.end(node, kind, subject="instant")
 
-    def record_crash(self, node: str, lose: str, reason: str = "", containers: str = "die") -> None:
+    def record_crash(
+        self, node: str, lose: Lose, reason: str = "", containers: Fate = "die"
+    ) -> None:
         """Record `process.crash` and the beginning of its fault, which ends the node's pause."""
-        fields: Fields = ("targets", (node,)), ("lose", lose), ("reason", reason)
-        if containers != "die":
-            fields = (*fields, ("containers", containers))
-        self._record(node, "process.crash", fields)
-        self.end(node, "process.pause")
-        self.begin(node, "process.crash")
+        crash = ProcessCrashed(targets=(node,), lose=lose, reason=reason, containers=containers)
+        self._record(node, crash)
+        self.end(node, ProcessPaused)
+        self.begin(node, ProcessCrashed)

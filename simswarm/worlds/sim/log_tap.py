@@ -12,10 +12,11 @@ from dataclasses import dataclass, field
 
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.errors import StorageCorrupt
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.consensus import RaftLogChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raft import EntryKind
 from simswarm.swarm.raft.membership import decode_change
-from simswarm.swarm.raftmember.consensus import Consensus
+from simswarm.swarm.raftmember.consensus import ROLE_NAMES, Consensus
 from simswarm.swarm.raftmember.group import decode_members
 from simswarm.swarm.wire.summaries import summarize_change, summarize_membership
 from simswarm.worlds.sim.driver import Host
@@ -103,15 +104,15 @@ class LogTap:
         recorded.terms.update(added)
         recorded.last_index = log.last_index
         recorded.position = position
-        fields = (
-            ("from", last_match + 1),
-            ("terms", tuple(added.values())),
-            ("commit", log.committed),
-            ("compacted", log.compacted_index),
-            ("role", raft.role.name.lower()),
-            ("term", raft.term),
-            ("input", cause),
-            ("membership", summarize_membership(raft.membership, recorded.get_name)),
-            ("changes", tuple(recorded.describe_config_entries(last_match + 1))),
+        record = RaftLogChanged(
+            previous=last_match + 1,
+            terms=tuple(added.values()),
+            commit=log.committed,
+            compacted=log.compacted_index,
+            role=ROLE_NAMES[raft.role],
+            term=raft.term,
+            input=cause,
+            membership=summarize_membership(raft.membership, recorded.get_name),
+            changes=tuple(recorded.describe_config_entries(last_match + 1)),
         )
-        self._recorder.record(host.name, "raft.log", fields)
+        self._recorder.record(host.name, record)

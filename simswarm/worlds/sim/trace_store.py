@@ -11,7 +11,8 @@ from typing import overload
 
 import msgspec
 
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.kinds import AnyRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.sim.machine.spill_file import Records, SpillFile
 
 BLOCK = 4096
@@ -75,26 +76,8 @@ class TraceStore(Sequence[TraceRecord]):
 
 
 def _encode_block(block: list[TraceRecord]) -> bytes:
-    """Serialize a block of trace records, storing each distinct tuple of names only once."""
-    names: dict[tuple[str, ...], int] = {}
-    rows = [
-        (
-            record.t_ns,
-            record.node,
-            record.kind,
-            names.setdefault(record.names, len(names)),
-            record.values,
-        )
-        for record in block
-    ]
-    return zlib.compress(msgspec.msgpack.encode((list(names), rows)), 1)
+    return zlib.compress(msgspec.msgpack.encode(block), 1)
 
 
 def _decode_block(packed: bytes) -> list[TraceRecord]:
-    lists, rows = msgspec.msgpack.decode(zlib.decompress(packed))
-    names = list(map(tuple, lists))
-    block = []
-    for t, node, kind, number, values in rows:
-        fields = [tuple(value) if type(value) is list else value for value in values]
-        block.append(TraceRecord(t, node, kind, names[number], tuple(fields)))
-    return block
+    return msgspec.msgpack.decode(zlib.decompress(packed), type=list[AnyRecord])

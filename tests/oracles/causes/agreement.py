@@ -15,7 +15,10 @@ from typing import NamedTuple
 from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.time import SECOND, Duration, Instant, format_duration
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import NetworkCopyChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.nodes import ConfigRemoved, NodeLeft, SecretRemoved
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
@@ -70,8 +73,9 @@ class NodesAgreeWithManagers(TaskTrackingCheck):
 
     rule = "nodes and managers agree"
     record_kinds = (
-        *(*TaskTrackingCheck.record_kinds, *QUIESCENCE_KINDS),
-        *("engine.network", "secret.removed", "config.removed"),
+        *TaskTrackingCheck.record_kinds,
+        *QUIESCENCE_KINDS,
+        *(NetworkCopyChanged, SecretRemoved, ConfigRemoved),
     )
 
     def __init__(self, run: RunContext) -> None:
@@ -93,16 +97,14 @@ class NodesAgreeWithManagers(TaskTrackingCheck):
     def on_record(self, record: TraceRecord) -> None:
         super().on_record(record)
         self._quiescence.on_record(record)
-        match record.kind:
-            case "engine.network" if record.get("action") == "create":
-                self._network_copies.setdefault(record.node, {})[record.get("id")] = record.get(
-                    "network"
-                )
-            case "engine.network":
-                self._network_copies.get(record.node, {}).pop(record.get("id"), None)
-            case "process.crash" | "node.left":
+        match record:
+            case NetworkCopyChanged(action="create"):
+                self._network_copies.setdefault(record.node, {})[record.id] = record.network
+            case NetworkCopyChanged():
+                self._network_copies.get(record.node, {}).pop(record.id, None)
+            case ProcessCrashed() | NodeLeft():
                 self._network_copies.pop(record.node, None)
-            case "secret.removed" | "config.removed":
+            case SecretRemoved() | ConfigRemoved():
                 self._on_file_removed(record.node)
 
     def _on_file_removed(self, name: str) -> None:

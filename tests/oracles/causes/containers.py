@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.base.engine import ContainerConfig, ContainerFile, ContainerMount
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
+from simswarm.swarm.base.trace.containers import ContainerAction
 from simswarm.swarm.base.values import labels, replace
 from simswarm.swarm.model.expansion import expand_templates
 from simswarm.swarm.model.objects import (
@@ -114,7 +115,9 @@ class ContainersFollowTheirTasks(TaskTrackingCheck):
 
     rule = "containers follow their tasks"
 
-    def on_container(self, tracked: TrackedTask, container: Container, action: str) -> None:
+    def on_container(
+        self, tracked: TrackedTask, container: Container, action: ContainerAction
+    ) -> None:
         match action:
             case "start":
                 problem = self._check_start(tracked, container)

@@ -7,7 +7,11 @@ expire. During this recovery period, sessions may legitimately end and nodes may
 from __future__ import annotations
 
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import NodeRoleChanged
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.nodes import NodeLeft
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.model.defaults import HEARTBEAT_PERIOD, UNKNOWN_GRACE_MULTIPLIER
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.pki.verify import Untrusted, verify
@@ -23,7 +27,7 @@ waits 32 s for its new role, and then 13 s for a session.
 """
 SHORTEST_TICK: Duration = 50 * MILLISECOND
 """The shortest Raft tick at which a slow write on a healthy disk cannot cause an election."""
-QUIESCENCE_KINDS = ("raft.role", "node.role", "node.left", "event")
+QUIESCENCE_KINDS = (RaftRoleChanged, NodeRoleChanged, NodeLeft, EventFired)
 """The trace record kinds that must be passed to `QuiescenceTracker.on_record`."""
 
 
@@ -43,16 +47,16 @@ class QuiescenceTracker:
     def on_record(self, record: TraceRecord) -> None:
         """Track elections, role changes and nodes that are leaving the swarm."""
         self._period = self._get_max_heartbeat_period()
-        match record.kind:
-            case "raft.role":
+        match record:
+            case RaftRoleChanged():
                 self.leader = self._run.view.truth.leader or self.leader
                 self._changed_at[SWARM] = self._run.clock()
-            case "node.role":
-                scope = SWARM if record.get("from") else record.get("subject")
+            case NodeRoleChanged():
+                scope = SWARM if record.previous else record.subject
                 self._changed_at[scope] = self._run.clock()
-            case "event":
+            case EventFired():
                 self._leaving.update(find_leaving_nodes(record, self._run.view.nodes))
-            case "node.left":
+            case NodeLeft():
                 self._leaving.discard(record.node)
 
     def get_running_member(self, name: str) -> Node | None:

@@ -20,7 +20,10 @@ from simswarm.runner.state.quirks import Quirk
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import DiskChanged
+from simswarm.swarm.base.trace.nodes import ConfigDelivered, SecretDelivered, SecretDriverAsked
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.defaults import MAX_CHANGES_PER_TRANSACTION, ORPHAN_AFTER
 from simswarm.swarm.model.networks import has_overlap, parse_subnet
@@ -49,7 +52,6 @@ from tests.oracles.causes.tracked_tasks import TaskTrackingCheck, TrackedTask
 _EXIT = re.compile(r"task: non-zero exit \((-?\d+)\)(: dockerexec: unhealthy container)?")
 _UNHEALTHY = "dockerexec: unhealthy container"
 _START_FAILED = "starting container failed: "
-_DELIVERIES = ("secret.delivered", "config.delivered")
 _NO_RESOURCES = Resources()
 _IMAGE_EVENTS = filter_action_keys(lambda action: "images" in action.involves)
 _IMAGE_COMMANDS = re.compile(r"\b(rmi|image (rm|remove|prune)|system prune)\b")
@@ -59,7 +61,13 @@ class FailedTasksHaveCauses(TaskTrackingCheck):
     """Checks that each terminated task has a cause, and the matching state, exit code and error."""
 
     rule = "every failed task has a cause"
-    record_kinds = (*TaskTrackingCheck.record_kinds, "secret.driver", "disk.fault", *_DELIVERIES)
+    record_kinds = (
+        *TaskTrackingCheck.record_kinds,
+        SecretDriverAsked,
+        DiskChanged,
+        SecretDelivered,
+        ConfigDelivered,
+    )
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
@@ -79,19 +87,20 @@ class FailedTasksHaveCauses(TaskTrackingCheck):
 
     def on_record(self, record: TraceRecord) -> None:
         super().on_record(record)
-        if record.kind == "secret.driver" and record.get("message"):
-            self._refused_secrets.add(record.get("secret"))
-        elif record.kind == "disk.fault" and record.get("full"):
-            self._disk_full_until[record.node] = NEVER
-        elif record.kind == "disk.fault" and not record.get("corrupt"):
-            if self._disk_full_until.get(record.node) == NEVER:
-                self._disk_full_until[record.node] = self.clock()
-        elif record.kind in _DELIVERIES:
-            self._on_secrets_and_configs_delivered(record.node)
-        elif record.kind == "event" and (
-            record.get("action") in _IMAGE_EVENTS or _IMAGE_COMMANDS.search(record.get("text", ""))
-        ):
-            self._images_changed_at = self.clock()
+        match record:
+            case SecretDriverAsked() if record.message:
+                self._refused_secrets.add(record.secret)
+            case DiskChanged(full=True):
+                self._disk_full_until[record.node] = NEVER
+            case DiskChanged() if not record.corrupt:
+                if self._disk_full_until.get(record.node) == NEVER:
+                    self._disk_full_until[record.node] = self.clock()
+            case SecretDelivered() | ConfigDelivered():
+                self._on_secrets_and_configs_delivered(record.node)
+            case EventFired() if record.action in _IMAGE_EVENTS or _IMAGE_COMMANDS.search(
+                record.text
+            ):
+                self._images_changed_at = self.clock()
 
     def on_committed(self, changes: Sequence[Change]) -> None:
         for change in changes:

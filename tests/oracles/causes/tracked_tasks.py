@@ -11,7 +11,12 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.consensus import NewClusterForced
+from simswarm.swarm.base.trace.containers import ContainerAction, ContainerChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.nodes import NodeLeft, NodeStopping
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import STOP_GRACE
 from simswarm.swarm.model.objects import Config, Secret, SecretOrConfig, Task, TaskState
@@ -65,9 +70,9 @@ class TaskTrackingCheck(OutcomeCheck):
     Checking stops after `--force-new-cluster`, which can undo committed changes.
     """
 
-    record_kinds: ClassVar[tuple[str, ...]] = (
-        *("engine.container", "process.crash", "node.stopping", "node.left", "event"),
-        FORCED_NEW_CLUSTER,
+    record_kinds: ClassVar[tuple[type[TraceRecord], ...]] = (
+        *(ContainerChanged, ProcessCrashed, NodeStopping, NodeLeft, EventFired),
+        NewClusterForced,
     )
 
     def __init__(self, run: RunContext) -> None:
@@ -80,7 +85,9 @@ class TaskTrackingCheck(OutcomeCheck):
     def on_task(self, tracked: TrackedTask, before: Task) -> None:
         """Handle a committed change to an assigned task; `before` is its previous version."""
 
-    def on_container(self, tracked: TrackedTask, container: Container, action: str) -> None:
+    def on_container(
+        self, tracked: TrackedTask, container: Container, action: ContainerAction
+    ) -> None:
         """Handle a container event: create, start, die, stop, kill or remove."""
 
     def on_committed(self, changes: Sequence[Change]) -> None:
@@ -114,21 +121,21 @@ class TaskTrackingCheck(OutcomeCheck):
             self.on_task(tracked, before)
 
     def on_record(self, record: TraceRecord) -> None:
-        match record.kind:
-            case "engine.container":
+        match record:
+            case ContainerChanged():
                 self._on_engine_record(record)
-            case "process.crash":
+            case ProcessCrashed():
                 self._leaving.discard(record.node)
                 for tracked in self._find_tasks_on((record.node,)):
                     tracked.was_rebooted = tracked.has_lost_files = True
-                    tracked.was_cleared |= record.get("lose") == "disk"
-            case "node.stopping":
+                    tracked.was_cleared |= record.lose == "disk"
+            case NodeStopping():
                 self._mark_nodes_as_leaving((record.node,))
-            case "node.left":
+            case NodeLeft():
                 self._leaving.discard(record.node)
-            case "event":
+            case EventFired():
                 self._mark_nodes_as_leaving(find_leaving_nodes(record, self.view.nodes))
-            case kind if kind == FORCED_NEW_CLUSTER:
+            case NewClusterForced():
                 self.muted = True
 
     def _mark_nodes_as_leaving(self, nodes: Sequence[str]) -> None:
@@ -139,8 +146,8 @@ class TaskTrackingCheck(OutcomeCheck):
     def _find_tasks_on(self, nodes: Sequence[str]) -> list[TrackedTask]:
         return [task for task in self.tasks.values() if task.node in nodes] if nodes else []
 
-    def _on_engine_record(self, record: TraceRecord) -> None:
-        tracked, action = self.tasks.get(record.get("task")), record.get("action")
+    def _on_engine_record(self, record: ContainerChanged) -> None:
+        tracked, action = self.tasks.get(record.task), record.action
         if tracked is None:
             return
         if action == "create":

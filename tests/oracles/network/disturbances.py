@@ -8,22 +8,30 @@ from __future__ import annotations
 from itertools import permutations
 
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import (
+    ClockChanged,
+    ConnectionsReset,
+    ProcessBooted,
+    TimersDelayed,
+)
+from simswarm.swarm.base.trace.gossip import GossipKeysRotated, GossipUnreadable
+from simswarm.swarm.base.trace.nodes import MessageRefused
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.pki.verify import verify_peer
 from simswarm.worlds.sim.distributions import U32, sampler
 from simswarm.worlds.sim.network.faults import LinkFault
 from simswarm.worlds.sim.network.profiles import LinkProfile, Profile
 from tests.oracles.base import RunContext
+from tests.oracles.disturbances import NETWORK_KINDS, PROCESS_KINDS
 
 DISTURBANCES = (
-    "network.",
-    "switch.",
-    "process.",
-    "clock.",
-    "gossip.keys",
-    "gossip.unreadable",
-    "net.refused",
+    *NETWORK_KINDS,
+    *PROCESS_KINDS,
+    ClockChanged,
+    GossipKeysRotated,
+    GossipUnreadable,
+    MessageRefused,
 )
 """The trace record kinds that must be passed to `GossipQuiescenceTracker.on_record`."""
 HARMLESS_DELAY: Duration = 50 * MILLISECOND
@@ -63,15 +71,15 @@ class GossipQuiescenceTracker:
 
     def on_record(self, record: TraceRecord) -> None:
         """Update the state from a trace record; irrelevant kinds are ignored."""
-        if not record.kind.startswith(DISTURBANCES) or record.kind == "process.boot":
+        if not isinstance(record, DISTURBANCES) or isinstance(record, ProcessBooted):
             return
-        if record.kind == "net.refused" and self._is_disturbed:
+        if isinstance(record, MessageRefused) and self._is_disturbed:
             return  # there may be many, and none ends a disturbance
-        if record.kind == "process.late":
+        if isinstance(record, TimersDelayed):
             self._late.discard(record.node)
-            if record.get("lateness"):
+            if record.lateness:
                 self._late.add(record.node)
-        if record.kind == "network.reset":
+        if isinstance(record, ConnectionsReset):
             self._since = self._run.world.now
         self._update_quiescence_state()
 

@@ -21,7 +21,9 @@ from simswarm.runner.state import gossip_tables as facts
 from simswarm.runner.state.gossip_tables import Fact
 from simswarm.runner.state.ground_truth import Container
 from simswarm.runner.state.quirks import Quirk
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.gossip import OverlayMembershipChanged, ServiceRecordChanged
+from simswarm.swarm.base.trace.nodes import SessionChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.gossip.networkdb import Entry, Key
 from simswarm.swarm.model.networks import OVERLAY, Attachment
 from simswarm.swarm.model.objects import Node, Task, TaskState
@@ -32,7 +34,7 @@ from tests.oracles.base import RunContext
 from tests.oracles.network.disturbances import collect_gossip_tables
 from tests.oracles.network.group import GossipSplitDetector, find_ready_nodes
 
-TABLE_RECORDS = ("agent.session", "overlay.")
+TABLE_RECORDS = (SessionChanged, OverlayMembershipChanged, ServiceRecordChanged)
 """The trace record kinds that must be passed to `ExpectedTables.on_record`."""
 
 
@@ -197,18 +199,22 @@ class ExpectedTables:
         tables = self._run.view.gossip_tables(record.node)
         if tables is None:
             return
-        history, task = self._histories[tables.gossip.name], record.get("task", None)
-        match record.get("action", None):
-            case "leave":
-                history.left.add(record.get("network"))
-            case "add" if balancer := self._build_balancer(task, record.get("network")):
+        history = self._histories[tables.gossip.name]
+        match record:
+            case OverlayMembershipChanged(action="leave"):
+                history.left.add(record.network)
+            case ServiceRecordChanged(action="add", task=task) if balancer := self._build_balancer(
+                task, record.network
+            ):
                 rules = get_version_rules(self._run.view.versions.engine_name)
-                history.add(balancer, task, record.get("address"), rules)
+                history.add(balancer, task, record.address, rules)
                 if (record.node, task) in self._run.view.truth.containers:
                     self._record_revoked_addresses_in_use(
                         record.node, tables, self.tasks[task].node_id
                     )
-            case "remove" if balancer := self._build_balancer(task, record.get("network")):
+            case ServiceRecordChanged(action="remove", task=task) if (
+                balancer := self._build_balancer(task, record.network)
+            ):
                 history.remove(balancer, task)
 
     def _record_revoked_addresses_in_use(

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from simswarm.runner.state.quirks import Quirk
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.nodes import SessionChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.gossip.memberlist import MemberState
 from simswarm.swarm.gossip.networkdb import NodeState
 from simswarm.swarm.model import objects
@@ -39,7 +40,7 @@ class GossipSplitDetector:
 
     def on_record(self, record: TraceRecord) -> None:
         """Record a node's gossip name and known managers when it opens a session."""
-        if record.kind != "agent.session" or record.get("to") != "open":
+        if not isinstance(record, SessionChanged) or record.to != "open":
             return
         node = self._run.world.hosts[record.node].node
         if isinstance(node, Node) and (tables := node.lifecycle.networks) is not None:
@@ -111,7 +112,7 @@ class OneGossipGroup(OutcomeCheck):
     """Checks that each ready node eventually sees all others as alive, and no departed member."""
 
     rule = "nodes form one gossip group"
-    record_kinds = ("agent.session",)
+    record_kinds = (SessionChanged,)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)

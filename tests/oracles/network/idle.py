@@ -6,7 +6,12 @@ from collections.abc import Iterator, Mapping
 
 from simswarm.swarm.base.effects import Channel, Effect, Input, Send
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.gossip import (
+    MemberStateChanged,
+    OverlayMembershipChanged,
+    ServiceRecordChanged,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.gossip.networkdb import Key, NodeState
 from simswarm.swarm.node.networks import ENDPOINTS, NodeNetworks
 from simswarm.worlds.sim.driver import Host
@@ -58,7 +63,12 @@ class GossipBecomesIdle(OutcomeCheck):
     """Checks that broadcasts end, tombstones age, and idle nodes send little besides probes."""
 
     rule = "gossip comes to rest"
-    record_kinds = (*DISTURBANCES, "overlay.", "gossip.member")
+    record_kinds = (
+        *DISTURBANCES,
+        OverlayMembershipChanged,
+        ServiceRecordChanged,
+        MemberStateChanged,
+    )
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
@@ -78,12 +88,10 @@ class GossipBecomesIdle(OutcomeCheck):
     def on_record(self, record: TraceRecord) -> None:
         self._quiescence.on_record(record)
         self._has_changed = True
-        if record.kind == "overlay.record":
+        if isinstance(record, ServiceRecordChanged):
             self._last_change[record.node] = self.clock()
-        if record.get("action", None) == "remove" and (
-            tables := self.view.gossip_tables(record.node)
-        ):
-            self._first_removals.setdefault(tables, (record.get("task", None), self.run.world.now))
+            if record.action == "remove" and (tables := self.view.gossip_tables(record.node)):
+                self._first_removals.setdefault(tables, (record.task, self.run.world.now))
 
     def find_unmet_condition(self) -> str:
         tables = collect_gossip_tables(self.run)

@@ -20,7 +20,7 @@ from simswarm.runner.state.ground_truth import Container
 from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.model.specs import Port, list_tcp_ports
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks

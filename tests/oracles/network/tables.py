@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.runner.state.gossip_tables import Fact, describe_differences
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.objects import Node, TaskState
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.store import Change

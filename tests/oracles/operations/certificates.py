@@ -8,7 +8,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import (
+    ClockChanged,
+    DiskChanged,
+    ProcessBooted,
+    ProcessRestarted,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.manager.ca.rotation import BATCH, PERIOD
 from simswarm.swarm.model.objects import Cluster, Node, RootCA
 from simswarm.swarm.pki.certificates import key_id
@@ -16,6 +22,7 @@ from simswarm.swarm.pki.encryption import KeyEncrypter
 from simswarm.swarm.pki.verify import get_issuer_key_id, get_validity_period
 from simswarm.swarm.store import Change
 from tests.oracles.base import RunContext
+from tests.oracles.disturbances import NETWORK_KINDS, PROCESS_KINDS
 from tests.oracles.operations.goals import Goal, GoalCheck, State, Verdict, evaluate_goal
 from tests.oracles.operations.machines import Machine, Machines
 
@@ -89,7 +96,7 @@ class CertificatesAreRenewed(GoalCheck):
     """
 
     rule = "certificates are renewed"
-    record_kinds = ("process.", "network.", "switch.", "disk.fault", "clock.fault")
+    record_kinds = (*PROCESS_KINDS, *NETWORK_KINDS, DiskChanged, ClockChanged)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
@@ -102,9 +109,9 @@ class CertificatesAreRenewed(GoalCheck):
         """Node id → (certificate, age), for certificates that were overdue when settling began."""
 
     def on_record(self, record: TraceRecord) -> None:
-        if record.kind in ("process.boot", "process.restart"):
+        if isinstance(record, ProcessBooted | ProcessRestarted):
             self._booted[record.node] = self.clock()
-        if record.kind != "process.boot":
+        if not isinstance(record, ProcessBooted):
             self._last_fault = self.clock()
 
     def on_committed(self, changes: Sequence[Change]) -> None:

@@ -7,7 +7,24 @@ from collections.abc import Iterator, Sequence
 from simswarm.runner.events.client import RESPONSE_TIMEOUT
 from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import (
+    ClockChanged,
+    DiskChanged,
+    ProcessCrashed,
+    ProcessSlowed,
+    TimersDelayed,
+)
+from simswarm.swarm.base.trace.nodes import (
+    CertificateExpired,
+    ManagerSwitched,
+    NodeFailed,
+    NodeLeft,
+    NodeLocked,
+    NodeStopping,
+    SessionChanged,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import CallEnded, EventFired
 from simswarm.swarm.model.defaults import (
     HEARTBEAT_EPSILON,
     HEARTBEAT_PERIOD,
@@ -20,14 +37,15 @@ from simswarm.swarm.raft.quorum import VoteResult, tally
 from simswarm.swarm.store import Change, Store
 from simswarm.swarm.store.tables import KINDS
 from tests.oracles.base import RunContext
-from tests.oracles.disturbances import find_leaving_nodes
+from tests.oracles.disturbances import PROCESS_KINDS, find_leaving_nodes
 from tests.oracles.operations.goals import Goal, GoalCheck, State, Verdict, evaluate_goal
 from tests.oracles.operations.machines import Machines
 
 ELECTIONS = 3
 """The number of election timeouts within which a leader must emerge, allowing for split votes."""
 NO_QUORUM = "the managers have no quorum"
-_OUT_OF_THE_SWARM = ("node.left", "node.failed", "node.locked", "node.certificate")
+_OUT_OF_THE_SWARM = (NodeLeft, NodeFailed, NodeLocked, CertificateExpired)
+_MACHINE_FAULTS = (*PROCESS_KINDS, DiskChanged, ClockChanged)
 _BLOCKING_COMMANDS = ("swarm leave", "swarm init", "service logs", "events")
 """Commands without a response deadline: they wait for containers, other nodes or the user."""
 
@@ -36,7 +54,7 @@ class ManagersCatchUp(GoalCheck):
     """Checks that a leader is elected and that every operational manager replicates its store."""
 
     rule = "managers have a leader and catch up"
-    record_kinds = ("node.manager", "process.crash", *_OUT_OF_THE_SWARM)
+    record_kinds = (ManagerSwitched, ProcessCrashed, *_OUT_OF_THE_SWARM)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
@@ -46,9 +64,9 @@ class ManagersCatchUp(GoalCheck):
         """The nodes that have started as Raft members and have no known reason to have stopped."""
 
     def on_record(self, record: TraceRecord) -> None:
-        if record.get("action", None) == "start":
+        if isinstance(record, ManagerSwitched) and record.action == "start":
             self._started.add(record.node)
-        elif record.kind != "process.crash" or record.get("lose") == "disk":
+        elif not isinstance(record, ProcessCrashed) or record.lose == "disk":
             self._started.discard(record.node)
 
     def find_obstacle(self) -> str:
@@ -125,7 +143,7 @@ class NodeStatesConverge(GoalCheck):
     """Checks that operational nodes become ready, and that stopped or departed nodes go down."""
 
     rule = "nodes become ready or down"
-    record_kinds = ("agent.session", "event", "process.crash", *_OUT_OF_THE_SWARM)
+    record_kinds = (SessionChanged, EventFired, ProcessCrashed, *_OUT_OF_THE_SWARM)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
@@ -136,14 +154,17 @@ class NodeStatesConverge(GoalCheck):
         self._told_to_leave: set[str] = set()
 
     def on_record(self, record: TraceRecord) -> None:
-        if record.kind == "event":
-            self._told_to_leave.update(find_leaving_nodes(record, self.view.nodes))
-        elif record.kind in _OUT_OF_THE_SWARM or record.get("lose", None) == "disk":
-            self._members.pop(record.node, None)
-        elif record.get("to", None) == "open":
-            node = self.run.world.hosts[record.node].node
-            if isinstance(node, Node):
-                self._members[record.node] = node.node_id
+        match record:
+            case EventFired():
+                self._told_to_leave.update(find_leaving_nodes(record, self.view.nodes))
+            case SessionChanged(to="open"):
+                node = self.run.world.hosts[record.node].node
+                if isinstance(node, Node):
+                    self._members[record.node] = node.node_id
+            case ProcessCrashed(lose="disk"):
+                self._members.pop(record.node, None)
+            case _ if isinstance(record, _OUT_OF_THE_SWARM):
+                self._members.pop(record.node, None)
 
     def _build_rejoin_goals(self, machines: Machines) -> Iterator[Goal]:
         """Yield goals that require each running member to be participating in the swarm."""
@@ -186,7 +207,7 @@ class CallsGetResponses(GoalCheck):
     """Checks that a fault-free node responds to each client call before the client times out."""
 
     rule = "calls are answered"
-    record_kinds = ("call", "process.", "disk.fault", "clock.fault", "node.stopping")
+    record_kinds = (CallEnded, *_MACHINE_FAULTS, NodeStopping)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
@@ -200,24 +221,25 @@ class CallsGetResponses(GoalCheck):
         """
 
     def on_record(self, record: TraceRecord) -> None:
-        if record.kind == "call":
+        if isinstance(record, CallEnded):
             self._check_call(record)
             return
-        for name in (record.node, *record.get("targets", ())):
+        targets = record.targets if isinstance(record, _MACHINE_FAULTS) else ()
+        for name in (record.node, *targets):
             self._disturbed[name] = self.clock()
-            if record.kind in ("process.slow", "process.late", "disk.fault", "clock.fault"):
+            if isinstance(record, ProcessSlowed | TimersDelayed | DiskChanged | ClockChanged):
                 self._slowed.add(name)
 
-    def _check_call(self, call: TraceRecord) -> None:
-        target, method = call.get("target", ""), call.get("method", "")
-        duration = round(call.get("duration", 0) * 1e9)
+    def _check_call(self, call: CallEnded) -> None:
+        target, method = call.target, call.method
+        duration = round(call.duration * 1e9)
         began = self.clock() - duration
         if self._disturbed.get(target, -1) >= began or any(
             word in method for word in _BLOCKING_COMMANDS
         ):
             return
         self.checked += 1
-        is_silent = (call.get("error") or "").endswith("does not answer")
+        is_silent = (call.error or "").endswith("does not answer")
         if is_silent and duration >= RESPONSE_TIMEOUT and target not in self._slowed:
             self.fail(f"{target} was up, but never responded to '{method}'")
 

@@ -14,7 +14,10 @@ from collections.abc import Iterator
 from simswarm.check.swarm.committed_history import is_desired
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.quirks import Quirk
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.nodes import ManagerSwitched
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import ReplicatedJob
 from tests.oracles.base import RunContext
@@ -31,7 +34,7 @@ class JobsComplete(TaskGoalCheck):
     """Checks that a job completes exactly the requested number of tasks, if they can succeed."""
 
     rule = "jobs complete"
-    record_kinds = ("raft.role", "process.crash", "node.manager")
+    record_kinds = (RaftRoleChanged, ProcessCrashed, ManagerSwitched)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
@@ -47,9 +50,9 @@ class JobsComplete(TaskGoalCheck):
         """
 
     def on_record(self, record: TraceRecord) -> None:
-        if record.kind != "raft.role":
+        if not isinstance(record, RaftRoleChanged):
             self._have_led.discard(record.node)
-        elif record.get("role") == "leader":
+        elif record.role == "leader":
             self._leads_again = record.node in self._have_led
             self._have_led.add(record.node)
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 from simswarm.runner.events.client import OUT_OF_SEQUENCE, Exchange
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.objects import (
     Cluster,

@@ -12,13 +12,16 @@ from typing import TypeVar
 
 from simswarm.runner.events.client import Exchange
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import FORCED_NEW_CLUSTER, TraceRecord
+from simswarm.swarm.base.trace.consensus import NewClusterForced, RaftRoleChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.nodes import ManagerSwitched, NodeLeft
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.objects import StoredObject
 from simswarm.swarm.store import Change, Deleted
 from tests.oracles.base import RunContext
 
 T = TypeVar("T", bound=StoredObject)
-HISTORY_KINDS = ("raft.role", "process.crash", "node.left", "node.manager", FORCED_NEW_CLUSTER)
+HISTORY_KINDS = (RaftRoleChanged, ProcessCrashed, NodeLeft, ManagerSwitched, NewClusterForced)
 """The trace record kinds that must be passed to `History.on_record`."""
 
 
@@ -50,10 +53,10 @@ class History:
 
     def on_record(self, record: TraceRecord) -> None:
         """Track leader changes, departing nodes and `--force-new-cluster`."""
-        self.is_forced |= record.kind == FORCED_NEW_CLUSTER
-        if record.kind == "node.left":
+        self.is_forced |= isinstance(record, NewClusterForced)
+        if isinstance(record, NodeLeft):
             self._departed.add(record.node)
-        if record.get("role", None) == "leader":
+        if isinstance(record, RaftRoleChanged) and record.role == "leader":
             self._leaders.add(record.node)
             self._current_since = None
         elif record.node in self._leaders:

@@ -6,7 +6,9 @@ from collections.abc import Sequence
 
 from simswarm.runner.events.client import Exchange
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.nodes import ManagerSwitched, NodeLeft
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.store import Change
 from simswarm.swarm.wire.logs import LogLines, LogOptions, LogsEnded, SubscribeLogs
@@ -32,7 +34,7 @@ class LogsAreComplete(OutcomeCheck):
 
     def on_record(self, record: TraceRecord) -> None:
         self._history.on_record(record)
-        if record.kind in ("process.crash", "node.left", "node.manager") and self.clock() > 0:
+        if isinstance(record, ProcessCrashed | NodeLeft | ManagerSwitched) and self.clock() > 0:
             self._restarted.add(record.node)
 
     def on_committed(self, changes: Sequence[Change]) -> None:

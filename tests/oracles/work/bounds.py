@@ -50,7 +50,10 @@ from simswarm.swarm.base.effects import (
     Written,
 )
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import NodeRemoved
+from simswarm.swarm.base.trace.consensus import RaftRoleChanged, RaftRoleName
+from simswarm.swarm.base.trace.nodes import NodeLeft, SessionChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.agent import Packet, StateExchange
 from simswarm.swarm.gossip.networkdb import BulkSync
@@ -156,7 +159,7 @@ class WorkStaysWithinBounds(TimedCheck):
     """Checks that no write, message or engine command is repeated without a cause."""
 
     rule = "work stays within bounds"
-    record_kinds = ("raft.role", "agent.session", "node.removed", "node.left")
+    record_kinds = (RaftRoleChanged, SessionChanged, NodeRemoved, NodeLeft)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
@@ -273,19 +276,19 @@ class WorkStaysWithinBounds(TimedCheck):
     # ── elections and sessions ───────────────────────────────────────────────────────────────
 
     def on_record(self, record: TraceRecord) -> None:
-        match record.kind:
-            case "raft.role":
+        match record:
+            case RaftRoleChanged():
                 self._writes.clear()
                 self._created.clear()
-                self._on_role(record.node, record.get("role"))
-            case "agent.session" if record.get("to") == "closed":
-                self._check_session_end(record.node, record.get("message"))
-            case "node.left":
+                self._on_role(record.node, record.role)
+            case SessionChanged(to="closed"):
+                self._check_session_end(record.node, record.message)
+            case NodeLeft():
                 self._processes[record.node] = _WorkCounters()
-            case "node.removed":
-                self._changed[record.get("subject")] = self.clock()
+            case NodeRemoved():
+                self._changed[record.subject] = self.clock()
 
-    def _on_role(self, name: str, role: str) -> None:
+    def _on_role(self, name: str, role: RaftRoleName) -> None:
         if role == "leader":
             self._leader = name
         if role == "leader" or name != self._leader:
@@ -352,7 +355,7 @@ class WorkStaysWithinBounds(TimedCheck):
             elif type(effect) is Write and type(step_input) is TimerFired:
                 self._check_node_stays_idle(host.name, step_input.key)
             elif type(effect) is Observe:
-                if effect.kind == "agent.session":
+                if isinstance(effect.record, SessionChanged):
                     process.heartbeat, process.reported, process.streams = None, {}, 0
             elif type(effect) is RunEngine:
                 self._check_command(host.name, effect.command)

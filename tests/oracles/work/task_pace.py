@@ -24,7 +24,13 @@ from simswarm.check.swarm.committed_history import SlotKey, get_slot_key, is_des
 from simswarm.check.swarm.replacement import get_restart_delay
 from simswarm.check.swarm.tasks import describe
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import (
+    ContainerAction,
+    ContainerChanged,
+    ContainerRecord,
+    HealthChanged,
+)
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.defaults import SCHEDULER_MAX_LATENCY
 from simswarm.swarm.model.objects import STATE_NAMES, Task, TaskState
 from simswarm.swarm.node import Node
@@ -54,22 +60,22 @@ class TasksAdvancePromptly(TimedCheck):
     """Checks that no task lingers in a state that it should leave immediately."""
 
     rule = "tasks advance promptly"
-    record_kinds = ("engine.container", "engine.health")
+    record_kinds = (ContainerChanged, HealthChanged)
 
     def __init__(self, run: RunContext) -> None:
         super().__init__(run)
         self._slots: dict[str, _TrackedSlot] = {}
         self._changed: dict[str, Instant] = {}
         """Node id → the last change of a task there; each delays the node's assignments."""
-        self._containers: dict[str, str] = {}
+        self._containers: dict[str, ContainerAction] = {}
         """Task id → the most recent engine action on its container."""
 
     def on_record(self, record: TraceRecord) -> None:
-        task = self.history.tasks.get(record.get("task"))
+        task = self.history.tasks.get(record.task) if isinstance(record, ContainerRecord) else None
         if task is None:
             return
-        if record.kind == "engine.container":
-            self._containers[task.id] = record.get("action")
+        if isinstance(record, ContainerChanged):
+            self._containers[task.id] = record.action
         self._record_slot_activity(task)
 
     def on_committed(self, changes: Sequence[Change]) -> None:

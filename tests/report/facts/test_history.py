@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from simswarm.report.facts.history import RunHistory
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 from tests.report.records import record
 
 

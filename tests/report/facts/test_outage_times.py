@@ -9,7 +9,7 @@ from simswarm.report.facts.outage_times import OutageDater
 from simswarm.report.viewer.calls import build_call_graph
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.swarm.base.trace import create_trace_record
+from tests.records import make_record
 
 SCENARIO = """
 simswarm: 1
@@ -34,7 +34,7 @@ def test_a_long_timeout_does_not_delay_the_recovery():
 
 
 def record(seconds: int, kind: str, **fields):
-    return create_trace_record(seconds * SECOND, "", kind, (("flow", "users"), *fields.items()))
+    return make_record(seconds * SECOND, "", kind, (("flow", "users"), *fields.items()))
 
 
 def date_outage(*earlier, error="timed out", client="", recovered=16) -> list[float]:
@@ -51,11 +51,11 @@ def date_outage(*earlier, error="timed out", client="", recovered=16) -> list[fl
 
 
 def test_a_timeout_is_dated_by_the_send_time():
-    assert date_outage(create_trace_record(9 * SECOND, "", "event", ())) == [10, 11]
+    assert date_outage(make_record(9 * SECOND, "", "event", ())) == [10, 11]
 
 
 def test_an_open_request_does_not_fail_or_recover_before_its_cause():
-    assert date_outage(create_trace_record(12 * SECOND, "", "event", ())) == [13, 13]
+    assert date_outage(make_record(12 * SECOND, "", "event", ())) == [13, 13]
     assert date_outage(error="connection reset") == [13, 13]
 
 

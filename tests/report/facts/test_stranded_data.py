@@ -6,9 +6,9 @@ import pytest
 
 import simswarm
 from simswarm.report.facts.left_data import LeftBehindDataFinder
-from simswarm.swarm.base.trace import create_trace_record
 from simswarm.swarm.model.specs import Mount
 from simswarm.swarm.model.volumes import NodeData, find_node_local_data
+from tests.records import make_record
 
 DRAINED_TWICE = """
 simswarm: 1
@@ -86,11 +86,11 @@ def starts(*nodes: str, replicas: int = 1, **data) -> list[str]:
     """Messages about tasks of one slot that start on these nodes, one after the other."""
     finder, found = LeftBehindDataFinder(), []
     shape = {"service": "db", "mode": "replicated", "replicas": replicas}
-    finder.on_record(create_trace_record(0, "m1", "service.spec", tuple(shape.items())))
+    finder.on_record(make_record(0, "m1", "service.spec", tuple(shape.items())))
     for number, node in enumerate(nodes):
         task = {"task": f"t{number}", "service": "db", "slot": 2}
         mounted = tuple((task | data).items())
-        found.append(finder.on_record(create_trace_record(number, node, "task.data", mounted)))
+        found.append(finder.on_record(make_record(number, node, "task.data", mounted)))
     return [one.message for one in found if one is not None]
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from simswarm.report.story.story import Story
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import create_trace_record
+from tests.records import make_record
 
 UP = ("", "swarm.up", {"leader": "m1", "term": 1})
 
@@ -15,7 +15,7 @@ def told(*records: tuple, start: float = 0.0, scenario=None) -> list[str]:
     for record in (UP, *records):
         node, kind, fields, *at = record
         t = int((at[0] if at else start) * SECOND)
-        story.on_record(create_trace_record(t, node, kind, tuple(fields.items())))
+        story.on_record(make_record(t, node, kind, tuple(fields.items())))
     story.close()
     return [f"{line.text}" + (f" [{line.remark}]" if line.remark else "") for line in story.lines][
         1:

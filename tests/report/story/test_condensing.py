@@ -18,7 +18,7 @@ from simswarm.report.story.lines import (
     TaskExit,
 )
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.scenario import EventFired
 
 
 def fail(t, flow, cause="db is down"):
@@ -35,7 +35,7 @@ def restart(t, service):
 
 
 def condense(*lines, events=()):
-    records = [TraceRecord(t * SECOND, "", "event", (), ()) for t in events]
+    records = [EventFired(t_ns=t * SECOND, id=None, action="", targets=(), text="") for t in events]
     return [(line.t // SECOND, line.text) for line in condense_story(lines, records)]
 
 

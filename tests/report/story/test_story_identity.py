@@ -17,7 +17,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.record import TraceRecord
 
 pytestmark = pytest.mark.slow
 

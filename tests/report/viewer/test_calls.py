@@ -5,7 +5,7 @@ from __future__ import annotations
 from simswarm.report.viewer.calls import build_call_graph
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import create_trace_record
+from tests.records import make_record
 
 STACK = """
 simswarm: 1
@@ -32,12 +32,12 @@ def edges(graph) -> dict[str, dict]:
 
 def state(seconds: int, word: str, age: float, **fields):
     fields |= {"flow": "customers", "service": "web", "state": word, "age": age}
-    return create_trace_record(seconds * SECOND, "", "traffic.state", tuple(fields.items()))
+    return make_record(seconds * SECOND, "", "traffic.state", tuple(fields.items()))
 
 
 def failure(seconds: int, **fields):
     fields |= {"flow": "customers", "service": "web", "duration": 1}
-    return create_trace_record(seconds * SECOND, "", "request.failed", tuple(fields.items()))
+    return make_record(seconds * SECOND, "", "request.failed", tuple(fields.items()))
 
 
 def test_a_run_without_requests_or_applications_has_no_graph():

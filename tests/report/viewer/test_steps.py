@@ -54,7 +54,7 @@ def test_each_message_ends_once_under_the_id_with_which_it_was_sent(outage):
     assert set(Counter(record.get("id") for record in ended).values()) == {1}
     for record in ended:
         origin = sent[record.get("id")]
-        assert origin.values[:4] == record.values[:4]
+        assert origin.fields[:4] == record.fields[:4]
         assert origin.t_ns <= record.t_ns
     summaries = {record.get("summary") for record in ended}
     assert f"term {outage.result['raft']['term']}, granted" in summaries

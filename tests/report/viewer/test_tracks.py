@@ -8,7 +8,7 @@ import simswarm
 from simswarm.analysis.explain import explain_task
 from simswarm.report.viewer.tracks import Tracks
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import create_trace_record
+from tests.records import make_record
 from tests.report.viewer.track_states import states
 
 
@@ -54,9 +54,9 @@ def test_a_task_behind_a_partition_runs_although_the_managers_replaced_it():
 def test_a_task_is_not_starting_while_its_node_has_no_power():
     task = {"task": "a", "service": "web", "to": "assigned", "desired": "running", "assigned": "w1"}
     records = [
-        create_trace_record(SECOND, "m1", "task.state", tuple(task.items())),
-        create_trace_record(2 * SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
-        create_trace_record(3 * SECOND, "w1", "process.restart", ()),
+        make_record(SECOND, "m1", "task.state", tuple(task.items())),
+        make_record(2 * SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
+        make_record(3 * SECOND, "w1", "process.restart", ()),
     ]
     views = [view for _, view in Tracks(records).tasks["a"]]
     assert [view.status for view in views] == ["starting", "waiting", "starting"]
@@ -66,8 +66,8 @@ def test_a_task_is_not_starting_while_its_node_has_no_power():
 def test_a_forced_new_cluster_forgets_what_only_the_others_knew():
     task = {"task": "a", "service": "web", "to": "running", "desired": "running", "index": 9}
     records = [
-        create_trace_record(SECOND, "m1", "task.state", tuple(task.items())),
-        create_trace_record(2 * SECOND, "m2", "raft.alone", (("index", 8),)),
+        make_record(SECOND, "m1", "task.state", tuple(task.items())),
+        make_record(2 * SECOND, "m2", "raft.alone", (("index", 8),)),
     ]
     tasks = Tracks(records).tasks
     assert (list(states(tasks, 1)), states(tasks, 2)) == (["a"], {})
@@ -75,9 +75,9 @@ def test_a_forced_new_cluster_forgets_what_only_the_others_knew():
 
 def test_nodes_without_a_route_cannot_reach_each_other():
     records = [
-        create_trace_record(0, "w1", "process.boot", ()),
-        create_trace_record(SECOND, "", "network.routes", (("groups", ("m1,m2", "w1")),)),
-        create_trace_record(2 * SECOND, "", "network.routes", (("groups", ()),)),
+        make_record(0, "w1", "process.boot", ()),
+        make_record(SECOND, "", "network.routes", (("groups", ("m1,m2", "w1")),)),
+        make_record(2 * SECOND, "", "network.routes", (("groups", ()),)),
     ]
     assert [node.links for _, node in Tracks(records).nodes["w1"]] == ["", "can't reach m1, m2", ""]
 
@@ -85,7 +85,7 @@ def test_nodes_without_a_route_cannot_reach_each_other():
 def sides_after(*faults):
     boots = [(name, "process.boot", {}) for name in ("a", "b", "c")]
     records = [
-        create_trace_record(0, node, kind, tuple(fields.items()))
+        make_record(0, node, kind, tuple(fields.items()))
         for node, kind, fields in (*boots, *faults)
     ]
     return [node.side for node in states(Tracks(records).nodes).values()]
@@ -119,9 +119,9 @@ def test_nodes_are_on_different_sides_only_if_no_traffic_passes_between_them(fau
 
 def test_a_node_is_booting_between_getting_power_and_starting_docker():
     records = [
-        create_trace_record(SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
-        create_trace_record(2 * SECOND, "w1", "process.power", (("on", True),)),
-        create_trace_record(3 * SECOND, "w1", "process.restart", ()),
+        make_record(SECOND, "w1", "process.crash", (("lose", "unsynced"),)),
+        make_record(2 * SECOND, "w1", "process.power", (("on", True),)),
+        make_record(3 * SECOND, "w1", "process.restart", ()),
     ]
     outages = [view.outage for _, view in Tracks(records).nodes["w1"]]
     assert outages == ["no power", "booting", ""]

@@ -12,7 +12,6 @@ from simswarm.scenario.model.expect import Expectation
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace import create_trace_record
 from simswarm.swarm.model.objects import (
     Node,
     NodeDescription,
@@ -27,6 +26,7 @@ from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, Replicated, Serv
 from simswarm.swarm.store import Created, Updated
 from simswarm.worlds.sim.machine.images import Images
 from simswarm.worlds.sim.network.faults import Condition, LinkFault
+from tests.records import make_record
 
 SCENARIO = Scenario(simswarm=1, name="stage", cluster=Cluster(managers=3, workers=2))
 
@@ -99,9 +99,7 @@ class Stage:
         self.commit(Created(task) if old is None else Updated(task, old))
 
     def record(self, node: str, kind: str, **fields) -> None:
-        self.view.truth.on_record(
-            create_trace_record(self.view.now, node, kind, tuple(fields.items()))
-        )
+        self.view.truth.on_record(make_record(self.view.now, node, kind, tuple(fields.items())))
 
     def start(self, number: int, node: str = "w1") -> None:
         self.record(

@@ -13,8 +13,8 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.files import userfiles
 from simswarm.runner.results.bundle import Bundle
-from simswarm.swarm.base.trace import create_trace_record
 from simswarm.worlds.sim import trace_store
+from tests.records import make_record
 
 SCENARIO = """\
 simswarm: 1
@@ -32,9 +32,7 @@ def short():
 
 
 def padded(done, texts):
-    records = [
-        create_trace_record(4 * 10**9, "m1", "live.host_fault", (("text", text),)) for text in texts
-    ]
+    records = [make_record(4 * 10**9, "m1", "live.host_fault", (("text", text),)) for text in texts]
     return replace(done, _records=[*done.trace, *records])
 
 

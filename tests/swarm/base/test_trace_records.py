@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from simswarm.swarm.base.trace import DuplicateFilter, create_trace_record
+from simswarm.swarm.base.trace.duplicates import DuplicateFilter, create_trace_record
 
 
 def test_a_record_prints_its_time_with_nine_digits_and_its_fields_in_order():

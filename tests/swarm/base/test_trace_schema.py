@@ -6,7 +6,7 @@ import pytest
 
 from simswarm.runner.results.run import Trace
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
-from simswarm.swarm.base.trace import create_trace_record
+from simswarm.swarm.base.trace.duplicates import create_trace_record
 from simswarm.swarm.base.trace_schema import FIELDS, SCHEMA, TraceSchemaError
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.recorder import Recorder

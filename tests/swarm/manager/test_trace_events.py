@@ -6,7 +6,7 @@ import re
 
 from simswarm.swarm.base.effects import Observe, Outbox
 from simswarm.swarm.base.time import SECOND, Now
-from simswarm.swarm.base.trace import DuplicateFilter
+from simswarm.swarm.base.trace.duplicates import DuplicateFilter
 from simswarm.swarm.base.trace_schema import COMMITTED_KINDS
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.trace_events import TraceObserver

@@ -13,7 +13,7 @@ import pytest
 
 from simswarm.hunt.swarm.failures import Failure, RunOutcome
 from simswarm.swarm.base.errors import FailedPrecondition
-from simswarm.swarm.base.trace import create_trace_record
+from tests.records import make_record
 from tools.benchmarks.random_bugs import deletions, measurement, page, trials
 from tools.benchmarks.random_bugs.changes import draw, locate, sites_in
 from tools.benchmarks.random_bugs.listing import listing
@@ -125,7 +125,7 @@ class SmallHunts:
         if seed == 2 or (limit != 9 and seed == 3):
             return RunOutcome("fail", (Failure("invariant", "limits hold"),))
         trace = [
-            create_trace_record(delay, "m1", "task.state", (("task", str(number)),))
+            make_record(delay, "m1", "task.state", (("task", str(number)),))
             for number in range(running)
         ]
         return RunOutcome("pass", (), run=SimpleNamespace(trace=trace))

@@ -13,6 +13,8 @@ from simswarm.swarm.base.effects import (
     Written,
 )
 from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.trace.gossip import MemberStateChanged
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -150,11 +152,11 @@ class Gossip(FakeNode):
                         self.out.send_frame(peer, b"hello" + word, Channel.CONTROL, after=token)
                         self.out.send_frame(peer, b"gossip", Channel.DATAGRAM)
                 self.out.set_timer(self.TICK, 100_000_000 + self.entropy.integer(0, 1_000_000))
-                self.out.observe("event", text=word.hex())
+                self.out.observe(EventFired(text=word.hex()))
             case Deliver(source, _, frame) if frame.startswith(b"hello"):
                 self.out.send_frame(source, b"heard", Channel.CONTROL)
             case PeerLost(target, _):
-                self.out.observe("gossip.member", subject=target)
+                self.out.observe(MemberStateChanged(subject=target))
             case Written():
                 pass
 

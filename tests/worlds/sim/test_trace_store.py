@@ -7,8 +7,8 @@ import tracemalloc
 import pytest
 
 import simswarm
-from simswarm.swarm.base.trace import create_trace_record
 from simswarm.worlds.sim import trace_store
+from tests.records import make_record
 
 
 @pytest.mark.slow
@@ -31,7 +31,7 @@ def test_memory_does_not_grow_beyond_the_limit(monkeypatch):
     tracemalloc.start()
     for _ in range(6):
         for t in range(trace_store.BLOCK):
-            store.append(create_trace_record(t, "m1", "event", (("text", f"number {t}"),)))
+            store.append(make_record(t, "m1", "event", (("text", f"number {t}"),)))
         used.append(tracemalloc.get_traced_memory()[0])
     tracemalloc.stop()
     assert used[-1] < 2 * used[0]

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from simswarm.analysis.audit.checks.findings import Finding
 from simswarm.analysis.audit.inputs.declarations import AcceptanceRule
-from simswarm.swarm.base.printable import escape_for_single_line
+from simswarm.printable import escape_for_single_line
 
 
 def find_acceptance_reason(

@@ -31,6 +31,7 @@ from simswarm.runner.state.waiting import estimate_restart_time, is_ready
 from simswarm.runner.verdict.contradictions import CONTAINER_PROVIDER
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.traffic import DependencyFailed
 from simswarm.swarm.model.objects import TaskState, UpdateState
 
 FAULT = "fault"
@@ -405,8 +406,8 @@ class _Observer:
         }
         failed_needs: defaultdict[str, set[str]] = defaultdict(set)
         for record in runner.world.trace:
-            if record.kind == "application.needs" and record.t_ns > fault_at:
-                failed_needs[record.get("service")].add(record.get("name"))
+            if isinstance(record, DependencyFailed) and record.t_ns > fault_at:
+                failed_needs[record.service].add(record.name)
         effects = {}
         for name in self._job.services:
             service = view.committed.services_by_name[name]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerOutOfMemory
 
 
 class OomKill(NamedTuple):
@@ -23,18 +23,18 @@ class OomKill(NamedTuple):
     """The bytes that all containers on the full node need, including this one."""
 
 
-def list_oom_kills(records: Iterable[TraceRecord]) -> tuple[OomKill, ...]:
+def list_oom_kills(records: Iterable[ContainerOutOfMemory]) -> tuple[OomKill, ...]:
     """Return the first OOM kill of each service among the `memory.kill` records of a run."""
     kills: dict[str, OomKill] = {}
     for record in records:
-        if record.get("service") not in kills:
-            others = (int(entry.rpartition("=")[2]) for entry in record.get("neighbours", ()) or ())
-            kills[record.get("service")] = OomKill(
-                service=record.get("service"),
+        if record.service not in kills:
+            others = (int(entry.rpartition("=")[2]) for entry in record.neighbours or ())
+            kills[record.service] = OomKill(
+                service=record.service,
                 node=record.node,
-                is_at_limit=record.get("cause") == "limit",
-                used=record.get("used"),
-                available=record.get("limit"),
-                needed=record.get("used") + sum(others),
+                is_at_limit=record.cause == "limit",
+                used=record.used,
+                available=record.limit,
+                needed=record.used + sum(others),
             )
     return tuple(kills.values())

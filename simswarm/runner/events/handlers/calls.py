@@ -18,6 +18,7 @@ from simswarm.runner.events.handler_interface import (
 )
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.scenario import CallEnded
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import CallFailed, Result
@@ -78,14 +79,15 @@ class CallHandler:
         if error or not _is_streaming_call(action):
             self._world.observe(
                 action.node,
-                "call",
-                client="api",
-                event=id,
-                method=action.text,
-                target=action.node,
-                result="",
-                error=f"{action.node} does not answer" if result is None else error,
-                duration=(self._world.t - sent) / 1e9,
+                CallEnded(
+                    client="api",
+                    event=id,
+                    method=action.text,
+                    target=action.node,
+                    result="",
+                    error=f"{action.node} does not answer" if result is None else error,
+                    duration=(self._world.t - sent) / 1e9,
+                ),
             )
         listener(result)
 

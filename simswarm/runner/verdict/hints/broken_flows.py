@@ -14,21 +14,20 @@ from simswarm.scenario.loading.networks import explain_unreachable_service
 from simswarm.scenario.loading.traefik import list_traefik_mistakes
 from simswarm.scenario.model import Flow
 from simswarm.scenario.programs.containers import forecast_service
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.traffic import RequestFailed
 
 
 def advise_on_broken_flows(failure: Failure) -> Iterator[str]:
     """Yield the reason for each such flow that has made an expectation fail."""
-    requests: defaultdict[str, list[TraceRecord]] = defaultdict(list)
+    requests: defaultdict[str, list[RequestFailed]] = defaultdict(list)
     for request in chain.from_iterable(failure.requests.values()):
-        if not failure.has_worked(request.get("flow")):
-            requests[request.get("flow")].append(request)
+        if not failure.has_worked(request.flow):
+            requests[request.flow].append(request)
     flows: defaultdict[str, list[str]] = defaultdict(list)
     for name, records in requests.items():
         # While a fault lasts, requests fail for other reasons.
         caller, callee, cause = mode(
-            (record.get("caller"), record.get("callee"), record.get("cause") or record.get("error"))
-            for record in records
+            (record.caller, record.callee, record.cause or record.error or "") for record in records
         )
         flow = failure.run.simulation.view.flows[name]
         flows[next(_list_warnings(flow, caller, callee, failure), cause)].append(repr(name))

@@ -16,7 +16,7 @@ from simswarm.scenario.model import expect
 from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.safe_changes import Risk, Safety, assess_safety
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.traffic import RequestFailed
 from simswarm.swarm.model.objects import NodeDescription
 from simswarm.worlds.sim.traffic.requests import RequestOutcome
 
@@ -39,8 +39,8 @@ class Failure:
         return RunHistory(self.run.world.trace)
 
     @cached_property
-    def requests(self) -> dict[ExpectationChecker, list[TraceRecord]]:
-        """The `request.failed` records that count for each failed expectation."""
+    def requests(self) -> dict[ExpectationChecker, list[RequestFailed]]:
+        """The failed requests that count for each failed expectation."""
         return {
             checker: checker.select_failed_requests(self.run.world.trace)
             if isinstance(checker, AvailabilityChecker)
@@ -55,7 +55,7 @@ class Failure:
         return [
             checker
             for checker, requests in self.requests.items()
-            if all(self.has_worked(request.get("flow")) for request in requests)
+            if all(self.has_worked(request.flow) for request in requests)
         ]
 
     @cached_property
@@ -63,7 +63,7 @@ class Failure:
         """The time and the root cause of each failed request that counts for one of `checkers`."""
         causes = self.run.simulation.view.requests.root_causes
         return [
-            (request.t_ns, causes[request.get("request")])
+            (request.t_ns, causes[request.request])
             for checker in self.checkers
             for request in self.requests[checker]
         ]

@@ -18,7 +18,7 @@ from simswarm.scenario.programs.containers import has_health_check
 from simswarm.scenario.programs.traefik.backends import find_only_port
 from simswarm.scenario.safe_changes import Risk, choose_start_period
 from simswarm.swarm.base.time import SECOND, Instant, format_duration
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.committed import UpdateStateChanged
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import STOP_GRACE
 from simswarm.worlds.sim.traffic.requests import REFUSED, RESET, RequestOutcome
@@ -33,19 +33,17 @@ _Operation: TypeAlias = Literal["update", "rollback"]
 
 def advise_on_lossy_updates(failure: Failure) -> Iterator[str]:
     """Yield the remedies for each service at which requests failed during its update."""
-    changes = [record for record in failure.run.world.trace if record.kind == "service.update"]
+    trace = failure.run.world.trace
+    changes = [record for record in trace if isinstance(record, UpdateStateChanged)]
     if not changes:
         return
     losses: defaultdict[tuple[str, _Operation], list[RequestOutcome]] = defaultdict(list)
     for t, cause in _list_losses(failure):
-        own = [
-            change
-            for change in changes
-            if change.get("service") == cause.callee and change.t_ns <= t
-        ]
+        own = [change for change in changes if change.service == cause.callee and change.t_ns <= t]
         if not own:
             continue
-        has_ended = own[-1].get("to") in (None, "completed", "rollback_completed")
+        state = own[-1].to
+        has_ended = state is None or state == "completed" or state == "rollback_completed"
         if has_ended and t - cause.latency > own[-1].t_ns + AFTERMATH:
             continue
         is_node_down = cause.culprit in ("entry_down", "target_down")
@@ -66,12 +64,14 @@ def _list_losses(failure: Failure) -> Iterator[tuple[Instant, RequestOutcome]]:
                 yield since, RequestOutcome(callee=service, is_callee_down=True)
 
 
-def _find_operation(changes: Sequence[TraceRecord], failure: Failure) -> _Operation:
+def _find_operation(changes: Sequence[UpdateStateChanged], failure: Failure) -> _Operation:
     """Return the operation to blame for a loss after some changes of a service's update state."""
-    starts = [change for change in changes if change.get("to") in ("updating", "rollback_started")]
-    if not starts or starts[-1].get("to") == "updating":
+    starts = [
+        change for change in changes if change.to == "updating" or change.to == "rollback_started"
+    ]
+    if not starts or starts[-1].to == "updating":
         return "update"
-    counts = failure.history.services[starts[-1].get("service")].counts
+    counts = failure.history.services[starts[-1].service].counts
     healthy = [count.healthy for count in counts if count.t <= starts[-1].t_ns]
     # A rollback that finds the service down only ends the outage of a broken release.
     return "rollback" if any(healthy[-1:]) else "update"

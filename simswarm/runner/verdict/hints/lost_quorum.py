@@ -10,6 +10,9 @@ from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.wording import list_briefly
 from simswarm.scenario.model import expect
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.consensus import RaftMembershipChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed, ProcessPaused
+from simswarm.swarm.base.trace.nodes import NodeLeft, NodeStopping
 from simswarm.swarm.node.refusals import InactiveReason
 from simswarm.swarm.raft.quorum import majority
 
@@ -99,10 +102,11 @@ def _find_replaced_members(failure: Failure) -> list[str]:
     joined_at: dict[int, Instant] = {}
     stopped_at: dict[str, Instant] = {}
     for record in failure.run.world.trace:
-        if record.kind == "raft.member":
-            joined_at.setdefault(record.get("raft_id"), record.t_ns)
-        elif record.kind in ("process.crash", "process.pause", "node.stopping", "node.left"):
-            stopped_at[record.node] = record.t_ns
+        match record:
+            case RaftMembershipChanged():
+                joined_at.setdefault(record.raft_id, record.t_ns)
+            case ProcessCrashed() | ProcessPaused() | NodeStopping() | NodeLeft():
+                stopped_at[record.node] = record.t_ns
     newest = max(joined_at.values(), default=0)
     missing = [name for name in view.members if not view.truth.is_functioning_manager(name)]
     dead = [

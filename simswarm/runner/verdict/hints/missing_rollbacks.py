@@ -9,6 +9,7 @@ from simswarm.runner.state.waiting import get_duration_upper_bound
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
+from simswarm.swarm.base.trace.committed import UpdateStateChanged
 
 
 def advise_on_missing_rollbacks(failure: Failure) -> Iterator[str]:
@@ -16,10 +17,12 @@ def advise_on_missing_rollbacks(failure: Failure) -> Iterator[str]:
     scenario = failure.run.scenario
     updates = (expectation.update for expectation in scenario.expect)
     intended = {update.service for update in updates if update and update.state == "paused"}
-    changes = (record for record in failure.run.world.trace if record.kind == "service.update")
-    unintended = {
-        change.get("service") for change in changes if change.get("to") == "paused"
-    } - intended
+    paused = {
+        record.service
+        for record in failure.run.world.trace
+        if isinstance(record, UpdateStateChanged) and record.to == "paused"
+    }
+    unintended = paused - intended
     for name, service in failure.committed.services_by_name.items():
         if name in unintended:
             cause = f"The update of {name} paused, because a new task failed."

@@ -105,7 +105,7 @@ def _find_lost_replicas(checker: ExpectationChecker, failure: Failure) -> list[C
         for (service, _), t in checker.long_outages.items():
             replicas.append(history.find_lost_replica(service, t))
         requests = failure.requests[checker]
-        causes = [history.find_lost_replica(item.get("callee"), item.t_ns) for item in requests]
+        causes = [history.find_lost_replica(item.callee or "", item.t_ns) for item in requests]
         # The loss of a node also fails a few requests that would fail with any number of replicas.
         if causes.count(None) <= len(causes) / 2:
             replicas += causes

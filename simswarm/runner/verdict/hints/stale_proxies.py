@@ -11,6 +11,7 @@ from simswarm.scenario.programs.traefik.backends import Discovered
 from simswarm.scenario.programs.traefik.settings import Provider
 from simswarm.scenario.safe_changes import Risk
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.committed import TaskStateChanged
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.traffic.requests import RequestOutcome
 
@@ -54,9 +55,10 @@ def _list_removals(failure: Failure) -> list[_Removal]:
         if container.lost_at is not None
     ]
     return lost + [
-        _Removal(record.get("service"), record.get("assigned"), record.t_ns)
+        _Removal(record.service, record.assigned or "", record.t_ns)
         for record in failure.run.world.trace
-        if record.kind == "task.state" and record.get("desired") in ("shutdown", "remove")
+        if isinstance(record, TaskStateChanged)
+        if record.desired == "shutdown" or record.desired == "remove"
     ]
 
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.verdict.hints.failure import Failure
+from simswarm.swarm.base.trace.nodes import DataConflicted
 
 
 def advise_on_two_writers(failure: Failure) -> Iterator[str]:
@@ -16,9 +17,9 @@ def advise_on_two_writers(failure: Failure) -> Iterator[str]:
         if isinstance(checker, DataKeptChecker) and checker.rivals
     }
     for record in failure.run.world.trace:
-        if record.kind != "data.conflict" or record.get("service") not in services:
+        if not isinstance(record, DataConflicted) or record.service not in services:
             continue
-        old = failure.history.containers.get(record.get("other"))
+        old = failure.history.containers.get(record.other)
         if old is not None and old.lost_at is not None and old.lost_at <= record.t_ns:
             yield (
                 f"{old.node} reached no leader in time, and was marked down while {old.service} "

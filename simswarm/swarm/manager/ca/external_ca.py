@@ -24,6 +24,7 @@ from typing import NamedTuple
 from simswarm.swarm.base.effects import Outbox, Posted, TimerKey
 from simswarm.swarm.base.errors import InvalidSpec, NotLeader, SimswarmError, Unavailable
 from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.trace.nodes import SignerFailed, SigningDelayed
 from simswarm.swarm.manager.ca.bootstrap import get_signing_authority
 from simswarm.swarm.model.objects import Cluster, Issuance, Node, NodeCertificate, RootCA
 from simswarm.swarm.model.specs import ExternalCA
@@ -85,7 +86,7 @@ class ExternalCAClient:
         try:
             certificate = _parse_certificate(response, pending.body)
         except SimswarmError as error:
-            self._out.observe("ca.signer", message=error.message)
+            self._out.observe(SignerFailed(message=error.message))
             if pending.untried_urls:
                 url, *others = pending.untried_urls
                 self._post_request(url, pending._replace(untried_urls=tuple(others)))
@@ -211,7 +212,7 @@ class ExternalSigner:
     def _retry_later(self, reason: str) -> None:
         # The other requests would go to the same CAs. `sign` gets them all again after the timer.
         self._queue.clear()
-        self._out.observe("ca.waits", message=reason)
+        self._out.observe(SigningDelayed(message=reason))
         if not self._retry_is_set:
             self._retry_is_set = True
             self._out.set_timer(self._retry_timer, RETRY)

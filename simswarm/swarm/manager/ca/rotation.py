@@ -34,6 +34,7 @@ from functools import partial
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec, NotLeader, SimswarmError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.nodes import RootRotating
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.ca.bootstrap import build_root_ca
 from simswarm.swarm.manager.ca.external_ca import ExternalCAClient, list_urls_for_root
@@ -330,7 +331,7 @@ class RootRotator(ControlLoop):
             for node in self._store.find(Node)
             if not _has_node_adopted_new_root(node, rotation, new_key_id)
         ]
-        self._out.observe("ca.rotation", left=len(remaining))
+        self._out.observe(RootRotating(left=len(remaining)))
         if not remaining:
             new = build_root_ca(Authority(rotation.certificate, rotation.key), self._entropy)
             self._store.update(NamedWrite("ca.finish_rotation", partial(finish_rotation, new)))

@@ -28,6 +28,7 @@ from simswarm.swarm.base.effects import Channel, Identity
 from simswarm.swarm.base.entropy import new_id
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError, Unavailable
 from simswarm.swarm.base.time import HOUR, Duration, Instant
+from simswarm.swarm.base.trace.nodes import TokenRefused
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.manager.ca.bootstrap import get_signing_authority
 from simswarm.swarm.manager.ca.external_ca import (
@@ -272,7 +273,7 @@ class CertificateAuthority(ControlLoop):
         else:
             role = get_role_for_token(message.token, root_ca)
             if role is None:
-                self._out.observe("ca.refused", source=route.origin, message=TOKEN_NEEDED)
+                self._out.observe(TokenRefused(source=route.origin, message=TOKEN_NEEDED))
                 self._refuse_request(route, InvalidSpec(TOKEN_NEEDED))
                 return
             node_id = new_id(self._entropy)

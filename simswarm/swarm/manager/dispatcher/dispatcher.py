@@ -25,6 +25,7 @@ from typing import NamedTuple
 
 from simswarm.swarm.base.effects import Address, Channel, Identity, Outbox, TimerKey
 from simswarm.swarm.base.engine import CallSecretDriver, EngineOutcome, Failed, SecretPayload
+from simswarm.swarm.base.trace.nodes import SecretDriverAsked, TasksDispatched
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.manager.dispatcher.logbroker import LogBroker
@@ -107,11 +108,12 @@ class SecretDrivers:
         if request is not None:
             provided, error = _validate_secret_payload(outcome)
             self._out.observe(
-                "secret.driver",
-                secret=request.secret.spec.name,
-                driver=request.secret.spec.driver,
-                service=request.task.service_name,
-                message=error,
+                SecretDriverAsked(
+                    secret=request.secret.spec.name,
+                    driver=request.secret.spec.driver,
+                    service=request.task.service_name,
+                    message=error,
+                )
             )
             request.stream.on_driver_response(request.secret, request.task, provided)
         return request
@@ -482,7 +484,7 @@ class Dispatcher(ControlLoop):
             and change.task.status.state is TaskState.ASSIGNED
         )
         if new_tasks:
-            self._out.observe("dispatcher.sent", tasks=new_tasks)
+            self._out.observe(TasksDispatched(tasks=new_tasks))
 
     def _close_stream(self, session: NodeSession) -> None:
         if session.stream is not None and session.stream.modifications:

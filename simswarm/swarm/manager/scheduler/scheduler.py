@@ -27,6 +27,7 @@ from heapq import nsmallest
 
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.nodes import NodeChosen
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.scheduler.explain import Decision, explain, explain_placement
 from simswarm.swarm.manager.scheduler.filters import FilterPipeline
@@ -131,11 +132,12 @@ class Scheduler(StagedLoop):
                 self._tracker, task, info, self._out.now.mono, self._strategy
             )
             self._out.observe(
-                "scheduler.choice",
-                task=task.id,
-                subject=info.node.name,
-                filters=decision.filters,
-                message=decision.describe(),
+                NodeChosen(
+                    task=task.id,
+                    subject=info.node.name,
+                    filters=decision.filters,
+                    message=decision.describe(),
+                )
             )
         now = self._tx.now.wall
         status = TaskStatus(TaskState.ASSIGNED, now, ASSIGNED)

@@ -19,9 +19,9 @@ from typing import assert_never
 import msgspec
 
 from simswarm.files.userfiles import open_for_append
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import Now
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import commands, container, lan, peers
 from simswarm.worlds.live.guest.boot import (
@@ -64,9 +64,9 @@ class Agent:
         while self._keeps_running or time.monotonic() - self._last_received_at < ORPHAN_SECONDS:
             await asyncio.sleep(1)
 
-    def observe(self, kind: str, **fields: Field) -> None:
+    def observe(self, record: TraceRecord) -> None:
         """Send a trace record to all connected supervisors."""
-        self._broadcast(commands.Observation(time.monotonic_ns(), kind, tuple(fields.items())))
+        self._broadcast(commands.Observation(time.monotonic_ns(), record))
 
     def _broadcast(self, message: commands.Message) -> None:
         for supervisor in self._supervisors:

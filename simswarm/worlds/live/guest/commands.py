@@ -10,13 +10,15 @@ from typing import Literal
 
 import msgspec
 
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.trace.consensus import RaftRoleName
+from simswarm.swarm.base.trace.faults import LinkKind
+from simswarm.swarm.base.trace.kinds import AnyRecord
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.live.stub.role import Application, SwarmView
 from simswarm.worlds.sim.distributions import Distribution
 from simswarm.worlds.sim.machine.images import ImageBehaviour
-from simswarm.worlds.sim.network.faults import LinkFault, LinkKind
+from simswarm.worlds.sim.network.faults import LinkFault
 
 AGENT_SOCKET = "/run/simswarm.sock"
 MAX_LINE_BYTES = 64 * 1024 * 1024
@@ -227,7 +229,7 @@ class LoggedRole(Value, frozen=True):
 
     time: str
     """The wall-clock time on the host, in RFC 3339 format."""
-    role: str
+    role: RaftRoleName | Literal["started", "stopped"]
     term: int
 
 
@@ -355,8 +357,7 @@ class Observation(Value, frozen=True, tag="observed"):
     """A trace record; `at` is on the host's monotonic clock."""
 
     at: Instant
-    kind: str
-    fields: tuple[tuple[str, Field], ...]
+    record: AnyRecord
 
 
 class Exited(Value, frozen=True, tag="exited"):

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from typing import Literal
 
 from simswarm.worlds.live.guest.commands import LoggedRole, LoggedRoles
 
@@ -22,7 +23,10 @@ _ROLE = re.compile(
     r'(Docker daemon|Stopping manager))"',
     re.MULTILINE,
 )
-_STEPS = {"Docker daemon": "started", "Stopping manager": "stopped"}
+_STEPS: dict[str, Literal["started", "stopped"]] = {
+    "Docker daemon": "started",
+    "Stopping manager": "stopped",
+}
 """Log messages that mark the start of dockerd and the stop of its manager.
 
 dockerd logs "Docker daemon" just before it starts its swarm node; its API may respond much later.

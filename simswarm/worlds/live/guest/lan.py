@@ -12,10 +12,10 @@ from __future__ import annotations
 import re
 from ipaddress import IPv4Network
 
+from simswarm.swarm.base.trace.faults import LinkKind
 from simswarm.worlds.live.guest import outside
 from simswarm.worlds.live.guest.commands import JoinLAN
 from simswarm.worlds.live.guest.subprocesses import ip, run
-from simswarm.worlds.sim.network.faults import LinkKind
 
 NETWORK = IPv4Network("198.19.0.0/16")
 """The LAN's subnet. It is reserved for benchmarks (RFC 2544), which avoids conflicts."""

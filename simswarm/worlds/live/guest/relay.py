@@ -15,10 +15,10 @@ import struct
 from collections.abc import Sequence
 
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.faults import LinkKind
 from simswarm.worlds.live.guest.commands import IncomingFault
 from simswarm.worlds.live.guest.lan import KIND_OF_PORT, OTHER_KIND, TUNNEL_PORT
 from simswarm.worlds.sim.distributions import MILLION, build_uniform_distribution, sampler
-from simswarm.worlds.sim.network.faults import LinkKind
 
 RELAY_PORT = 14790
 SENDER_OFFSET = 18

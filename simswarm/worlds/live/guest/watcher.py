@@ -22,10 +22,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.engine import ContainerConfig, ContainerOptions, HealthCheck
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.trace.containers import ContainerAction, HealthChanged, ListeningChanged
+from simswarm.swarm.base.trace.kinds import convert_to_record
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.background import spawn
 from simswarm.worlds.live.guest import commands, engine_api, stub_image
@@ -36,6 +38,7 @@ from simswarm.worlds.live.guest.power import Power
 from simswarm.worlds.live.guest.roles import sample_lifecycle
 from simswarm.worlds.live.guest.subprocesses import run
 from simswarm.worlds.live.stub.role import SOCKET_FILE, Role, SwarmView, encode_line
+from simswarm.worlds.live.traces import build_container_record
 from simswarm.worlds.sim.machine.containers import KILLED, LOST
 from simswarm.worlds.sim.machine.images import ImageBehaviour
 
@@ -50,7 +53,7 @@ _DOCKER_TASK = "com.docker.swarm.task.id"
 _SIMSWARM_TASK = "simswarm.task"
 """The task label that only simswarm's node sets; it also sets `_DOCKER_TASK`."""
 _ID_LENGTH = 25
-_ACTIONS = {"create": "create", "stop": "stop", "destroy": "remove"}
+_ACTIONS: Mapping[str, ContainerAction] = {"create": "create", "stop": "stop", "destroy": "remove"}
 _HEALTH = {"health_status: healthy": True, "health_status: unhealthy": False}
 
 
@@ -173,10 +176,12 @@ class Watcher:
         if _SIMSWARM_TASK in labels:
             return
         if action in _HEALTH:
-            self._send_trace_record("engine.health", config, at, healthy=_HEALTH[action])
+            self._send_trace_record(
+                HealthChanged(**config.trace_fields, healthy=_HEALTH[action]), at
+            )
         elif action in _ACTIONS or (action == "kill" and labels.get("signal") == "9"):
-            named = _ACTIONS.get(action, action)
-            self._send_trace_record("engine.container", config, at, action=named, exit_code=None)
+            named = _ACTIONS.get(action, "kill")
+            self._send_trace_record(build_container_record(named, config), at)
 
     async def _on_container_started(
         self, boot: Boot, id: str, config: ContainerConfig, at: Instant, labels: Mapping[str, str]
@@ -190,10 +195,7 @@ class Watcher:
             id, config, process, pid, is_started_by_docker, asyncio.Event()
         )
         if is_started_by_docker:
-            fields = {"healthy": False if config.is_checked else None, "listening": False}
-            self._send_trace_record(
-                "engine.container", config, at, action="start", exit_code=None, **fields
-            )
+            self._send_trace_record(build_container_record("start", config), at)
         self.running[config.task] = container
         if pid and stub_image.LABEL in labels:
             container.monitor = spawn(self._configure_stub_and_forward_trace(container, at))
@@ -206,9 +208,7 @@ class Watcher:
         if container is not None:
             self._untrack_container(task)
             if container.is_started_by_docker or at is None:  # `at` is None if dockerd was down.
-                self._send_trace_record(
-                    "engine.container", container.config, at, action="die", exit_code=code
-                )
+                self._send_trace_record(build_container_record("die", container.config, code), at)
 
     def _untrack_container(self, task: str) -> None:
         container = self.running.pop(task)
@@ -216,11 +216,9 @@ class Watcher:
         if container.monitor is not None and container.stub is None:
             container.monitor.cancel()
 
-    def _send_trace_record(
-        self, kind: str, config: ContainerConfig, at: Instant | None, /, **fields: Field
-    ) -> None:
+    def _send_trace_record(self, record: TraceRecord, at: Instant | None = None) -> None:
         at = time.monotonic_ns() if at is None else at
-        self._send(commands.Observation(at, kind, (*config.trace_fields, *fields.items())))
+        self._send(commands.Observation(at, record))
 
     # ── one container ────────────────────────────────────────────────────────────────────────
 
@@ -245,7 +243,8 @@ class Watcher:
             writer.write(encode_line(role) + container.unsent)
             while (text := await reader.readline()).endswith(b"\n"):
                 kind, fields = json.loads(text)
-                self._send_trace_record(kind, config, None, **fields)
+                record = convert_to_record({"kind": kind, **config.trace_fields, **fields})
+                self._send_trace_record(record)
 
     async def _watch_listening_sockets(
         self, container: RunningContainer, shares_network: bool
@@ -255,7 +254,8 @@ class Watcher:
             begun = time.monotonic()
             while is_listening(container.process, shares_network=shares_network) != wanted:
                 await asyncio.sleep(max(POLL_SECONDS, (time.monotonic() - begun) / 100))
-            self._send_trace_record("engine.listen", container.config, None, listening=wanted)
+            record = ListeningChanged(**container.config.trace_fields, listening=wanted)
+            self._send_trace_record(record)
             await container.stopping.wait()
 
 

@@ -29,6 +29,7 @@ from simswarm.swarm.base.engine import (
     EngineOutcome,
 )
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.trace.containers import ContainerAction
 from simswarm.worlds.sim.machine.checks.refusal import Refusal, build_exec_error
 from simswarm.worlds.sim.machine.forecast import Forecast, forecast_container
 from simswarm.worlds.sim.machine.images import ImageBehaviour
@@ -58,7 +59,7 @@ class EngineSink(Protocol):
         ...
 
     def record_engine_action(
-        self, action: str, config: ContainerConfig, exit_code: int | None
+        self, action: ContainerAction, config: ContainerConfig, exit_code: int | None
     ) -> None:
         """Record an action of the engine (create start die stop kill remove) in the trace."""
         ...

@@ -20,8 +20,9 @@ from bisect import bisect_left
 from collections.abc import Callable
 from typing import Literal, NamedTuple
 
-from simswarm.swarm.base.effects import Field
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.containers import ContainerOutOfMemory, MemoryUsageChanged
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.containers import KILLED, Container
@@ -34,8 +35,6 @@ MIN_LIFETIME: Duration = 200 * MILLISECOND
 A real program needs time to fill its memory, so Swarm sees its task running before the task fails.
 Source: Docker 20.10.24, 180 to 220 ms between the events `start` and `die`.
 """
-
-_Fields = tuple[tuple[str, Field], ...]
 
 
 class PredictedKill(NamedTuple):
@@ -59,11 +58,11 @@ class MachineMemory:
         self._env = env
         self._machine = machine
         self._on_exit = on_exit
-        self.on_record: Callable[[str, _Fields], None] | None = None
+        self.on_record: Callable[[TraceRecord], None] | None = None
         """Callback that receives the kind and the fields of each trace record."""
         self._containers: dict[str, Container] = {}
         """The running containers that aren't being killed, by id, in the order of their starts."""
-        self._victims: dict[str, _Fields] = {}
+        self._victims: dict[str, ContainerOutOfMemory] = {}
         """The trace record of each container that is being killed, by id."""
         self._other = 0
         """The bytes that processes outside containers use."""
@@ -81,10 +80,10 @@ class MachineMemory:
 
         A victim can't escape by exiting or being stopped within `MIN_LIFETIME`.
         """
-        fields = self._victims.pop(container.id, None)
-        if fields is not None:
+        kill = self._victims.pop(container.id, None)
+        if kill is not None:
             container.is_oom_killed = True
-            self._record("memory.kill", fields)
+            self._record(kill)
         return container.is_oom_killed
 
     def remove(self, container: Container) -> None:
@@ -148,7 +147,7 @@ class MachineMemory:
         if leak_end is not None:
             growth = (self._compute_usage(leak_end) - used) * SECOND // (leak_end - now)
             self._schedule_check(self._find_next_kill(leak_end))
-        self._record("memory.usage", (("used", used), ("growth", growth), ("total", self._total)))
+        self._record(MemoryUsageChanged(used=used, growth=growth, total=self._total))
 
     def _find_next_kill(self, until: Instant) -> Instant:
         """Return the first instant at which leaks cause a kill, or `until` if that is earlier."""
@@ -190,17 +189,17 @@ class MachineMemory:
         """Free a container's memory, and schedule its exit."""
         now = self._env.now
         config = container.config
-        fields: _Fields = (
-            *config.trace_fields,
-            ("cause", cause),
-            ("used", container.get_memory(now)),
-            ("limit", config.memory_bytes if cause == "limit" else self._total),
-        )
         del self._containers[container.id]
-        if cause == "node":
-            fields = (*fields, ("neighbours", self._describe_containers()), ("other", self._other))
+        is_node_full = cause == "node"
+        self._victims[container.id] = ContainerOutOfMemory(
+            **config.trace_fields,
+            cause=cause,
+            used=container.get_memory(now),
+            limit=self._total if is_node_full else config.memory_bytes,
+            neighbours=self._describe_containers() if is_node_full else None,
+            other=self._other if is_node_full else None,
+        )
         at = max(now, (container.started or 0) + MIN_LIFETIME)
-        self._victims[container.id] = fields
         self._env.call_at(at, self._on_exit, (container, KILLED))
 
     def _describe_containers(self) -> tuple[str, ...]:
@@ -214,9 +213,9 @@ class MachineMemory:
             if size
         )
 
-    def _record(self, kind: str, fields: _Fields) -> None:
+    def _record(self, record: TraceRecord) -> None:
         if self.on_record is not None:
-            self.on_record(kind, fields)
+            self.on_record(record)
 
 
 def _is_above_limit(container: Container, at: Instant) -> bool:

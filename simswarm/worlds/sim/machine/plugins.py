@@ -21,10 +21,10 @@ from simswarm.swarm.base.engine import (
     EngineOutcome,
     Failed,
     SecretPayload,
-    VolumeOperation,
 )
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.nodes import VolumeOperation
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import Distribution, Draws, Fixed, sampler
 

@@ -13,14 +13,15 @@ from dataclasses import dataclass, field
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.trace.consensus import RaftReconnected
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.config import Member
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.links import Link
 from simswarm.worlds.sim.network.manager_connection import ManagerConnection
 from simswarm.worlds.sim.network.streams import Port
-from simswarm.worlds.sim.recorder import Fields
 
-Record = Callable[[str, str, Fields], None]
+Record = Callable[[str, TraceRecord], None]
 """A callback that adds a trace record. It receives the node, the record's kind and its fields."""
 
 
@@ -90,8 +91,8 @@ class ConnectionPool:
 
     def on_reconnected(self, source: Port, target: Port, delay: Duration) -> None:
         """Record that a connection is open again, `delay` after its peer became available."""
-        fields = (("subject", target.name), ("delay", round(delay / SECOND, 3)))
-        self._record(source.name, "raft.reconnected", fields)
+        record = RaftReconnected(subject=target.name, delay=round(delay / SECOND, 3))
+        self._record(source.name, record)
 
     def on_paths_changed(self) -> None:
         """Let all connections track a crash, a boot or a change of the links."""

@@ -25,10 +25,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from itertools import pairwise, permutations
-from typing import Literal, NamedTuple, TypeAlias, get_args
+from typing import NamedTuple, TypeAlias, get_args
 
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Duration
+from simswarm.swarm.base.trace.faults import LinkKind
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import MILLION
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
@@ -76,12 +77,6 @@ LinkPredicate = Callable[[str, str], bool]
 """A predicate on one direction of a link: (source, target)."""
 
 
-LinkKind: TypeAlias = Literal["raft", "gossip", "overlay"]
-"""The kinds of traffic that a firewall can distinguish by port.
-
-`raft` is port 2377 (the entire control plane), `gossip` is port 7946, and `overlay` is port 4789
-(traffic between containers).
-"""
 LINK_KINDS: tuple[LinkKind, ...] = get_args(LinkKind)
 
 

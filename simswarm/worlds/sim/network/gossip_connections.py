@@ -20,6 +20,7 @@ from dataclasses import dataclass
 
 from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Channel
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.trace.messages import FrameDelivered, FrameSent
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.streams import Port, Tap, TcpFlow
 
@@ -46,7 +47,7 @@ class GossipConnections(TcpFlow):
         """Open a connection, and send a frame on it."""
         self.queued += 1
         if self._tap is not None:
-            self._tap("net.sent", self, frame, "")
+            self._tap(FrameSent, self, frame, "")
         if self.queued > STREAM_QUEUE_LIMIT:
             self._drop_frame(frame, "queue full")
             self._env.call_in(0, self._report_stream_lost, None)
@@ -96,7 +97,7 @@ class GossipConnections(TcpFlow):
             self._wait_for_target(connection)
         elif self.target.running:
             if self._tap is not None:
-                self._tap("net.delivered", self, connection.frame, "")
+                self._tap(FrameDelivered, self, connection.frame, "")
             self.target.receiver.deliver(self, connection.frame)
         else:
             self._drop_frame(connection.frame, "refused")

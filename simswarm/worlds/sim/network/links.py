@@ -26,6 +26,7 @@ from typing import Protocol
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.faults import LinkKind
 from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.distributions import (
     MILLION,
@@ -36,7 +37,7 @@ from simswarm.worlds.sim.distributions import (
     build_uniform_distribution,
     sampler,
 )
-from simswarm.worlds.sim.network.faults import Condition, LinkFault, LinkKind, union_probability
+from simswarm.worlds.sim.network.faults import Condition, LinkFault, union_probability
 from simswarm.worlds.sim.network.kinds import get_message_tags
 from simswarm.worlds.sim.network.profiles import LinkProfile
 

@@ -19,11 +19,12 @@ from __future__ import annotations
 from simswarm.swarm.base.effects import DATAGRAMS, Channel
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.trace.faults import LinkKind
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.connection_pool import ConnectionPool, Record
-from simswarm.worlds.sim.network.faults import HEALTHY, LINK_KINDS, LinkKind, NetworkFaults
+from simswarm.worlds.sim.network.faults import HEALTHY, LINK_KINDS, NetworkFaults
 from simswarm.worlds.sim.network.gossip_connections import GossipConnections
 from simswarm.worlds.sim.network.links import LOOPBACK, Link
 from simswarm.worlds.sim.network.manager_connection import MANAGER_CHANNELS, ManagerStream

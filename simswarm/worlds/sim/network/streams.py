@@ -50,6 +50,7 @@ from typing import Protocol
 
 from simswarm.swarm.base.effects import DATAGRAMS, STREAM_QUEUE_LIMIT, Channel
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.messages import FrameDelivered, FrameDropped, FrameRecord, FrameSent
 from simswarm.swarm.model.config import Member
 from simswarm.swarm.model.defaults import SEND_TIMEOUT
 from simswarm.swarm.pki.verify import NOT_VERIFIED
@@ -109,7 +110,7 @@ class Receiver(Protocol):
         ...
 
 
-Tap = Callable[[str, "Flow", bytes, str], None]
+Tap = Callable[[type[FrameRecord], "Flow", bytes, str], None]
 """A tracing callback. It receives the record kind, the flow, the frame and the drop reason."""
 
 
@@ -219,7 +220,7 @@ class Flow(ABC):
 
     def _trace_dropped_frame(self, frame: bytes, reason: str) -> None:
         if self._tap is not None:
-            self._tap("net.dropped", self, frame, reason)
+            self._tap(FrameDropped, self, frame, reason)
 
 
 class TcpFlow(Flow):
@@ -314,7 +315,7 @@ class Stream(TcpFlow):
         """Send a frame, preserving its order after all frames sent earlier."""
         self.queued += 1
         if self._tap is not None:
-            self._tap("net.sent", self, frame, "")
+            self._tap(FrameSent, self, frame, "")
         if self.queued > STREAM_QUEUE_LIMIT:
             self._close_on_queue_overflow(frame)
             return
@@ -326,7 +327,7 @@ class Stream(TcpFlow):
     def discard(self, frame: bytes, reason: str) -> None:
         """Trace a frame as sent and dropped, because its sender has abandoned it."""
         if self._tap is not None:
-            self._tap("net.sent", self, frame, "")
+            self._tap(FrameSent, self, frame, "")
         self._trace_dropped_frame(frame, reason)
 
     def _transmit_frame(self, frame: bytes) -> None:
@@ -361,7 +362,7 @@ class Stream(TcpFlow):
             self._on_frame_arrival(frame)  # The target may have stopped by itself in the meantime.
         else:
             if self._tap is not None:
-                self._tap("net.delivered", self, frame, "")
+                self._tap(FrameDelivered, self, frame, "")
             self.target.receiver.deliver(self, frame)
 
     def _close_outdated_streams(self) -> None:
@@ -556,7 +557,7 @@ class Datagrams(Flow):
         """Send a frame as a datagram. The sender isn't notified if the frame is lost."""
         link = self.link
         if self._tap is not None:
-            self._tap("net.sent", self, frame, "")
+            self._tap(FrameSent, self, frame, "")
         if link.cut:
             self._trace_dropped_frame(frame, "link cut")
         elif link.plain:
@@ -604,7 +605,7 @@ class Datagrams(Flow):
         else:
             self.queued += 1
             if self._tap is not None:
-                self._tap("net.delivered", self, frame, "")
+                self._tap(FrameDelivered, self, frame, "")
             self.target.receiver.deliver(self, frame)
 
 

@@ -9,6 +9,7 @@ from collections import defaultdict
 from itertools import count
 
 from simswarm.swarm.base.errors import RemoteProtocolError
+from simswarm.swarm.base.trace.messages import FrameRecord, FrameSent
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.summaries import summarize_raft_message
 from simswarm.worlds.sim.network.streams import Flow
@@ -30,27 +31,27 @@ class MessageTap:
         self._ended: _Frames = defaultdict(list)
         """Frames that have arrived or were dropped; a duplicate or a replay may still follow."""
 
-    def __call__(self, kind: str, flow: Flow, frame: bytes, why: str) -> None:
+    def __call__(self, kind: type[FrameRecord], flow: Flow, frame: bytes, why: str) -> None:
         self.record(kind, flow.source.name, flow.target.name, frame, why)
 
-    def record(self, kind: str, source: str, target: str, frame: bytes, reason: str = "") -> None:
+    def record(
+        self, kind: type[FrameRecord], source: str, target: str, frame: bytes, reason: str = ""
+    ) -> None:
         """Record a sent, delivered or dropped frame (encoded message); `reason` explains a drop."""
         name, summary = describe_frame(frame)
         key = (source, target, frame)
-        sent = kind == "net.sent"
-        fields = (
-            ("source", source),
-            ("target", target),
-            ("message", name),
-            ("size", len(frame)),
-            ("why", reason),
-            (
-                "id",
-                self._assign_message_id(key, frame) if sent else self._find_message_id(key, frame),
-            ),
-            ("summary", summary),
+        sent = kind is FrameSent
+        id = self._assign_message_id(key, frame) if sent else self._find_message_id(key, frame)
+        record = kind(
+            source=source,
+            target=target,
+            message=name,
+            size=len(frame),
+            why=reason,
+            id=id,
+            summary=summary,
         )
-        self._recorder.record(source if sent else target, kind, fields)
+        self._recorder.record(source if sent else target, record)
 
     def _assign_message_id(self, key: _Key, frame: bytes) -> int:
         number = next(self._ids)

@@ -25,6 +25,7 @@ from typing import NamedTuple, Protocol, TypeAlias
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, MINUTE, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.traffic import Culprit
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.sim.machine.containers import Container
@@ -38,7 +39,6 @@ from simswarm.worlds.sim.traffic.requests import (
     TIMED_OUT,
     UNKNOWN_HOST,
     BrokenConnection,
-    Culprit,
     RequestOutcome,
     Route,
 )

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Literal, Protocol, TypeAlias
+from typing import Protocol
 
 from msgspec.structs import astuple
 
 from simswarm.swarm.base.time import Duration, Instant
+from simswarm.swarm.base.trace.traffic import Culprit, Via
 from simswarm.swarm.base.values import Value
 
-Via: TypeAlias = Literal["ingress", "host", "vip", "dnsrr"]
-Culprit: TypeAlias = Literal["entry_down", "target_down", "ended", "starting", "balancer"]
-"""The causes of a failure that reports explain further; see `request.call` in the trace format."""
 BY_PORT: tuple[Via, ...] = ("ingress", "host")
 """The `Via` values that use a published port; they are named after the publish modes."""
 RESPONSE_SIZE = 4096

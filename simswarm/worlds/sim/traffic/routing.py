@@ -10,10 +10,11 @@ from collections.abc import Iterable
 from typing import NamedTuple, TypeAlias
 
 from simswarm.swarm.base.entropy import Entropy
+from simswarm.swarm.base.trace.traffic import Via
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.discovery import LoadBalancer, ServiceDiscovery
 from simswarm.swarm.node.networks import NodeNetworks
-from simswarm.worlds.sim.traffic.requests import Route, Via
+from simswarm.worlds.sim.traffic.requests import Route
 
 
 class PublishedPort(NamedTuple):

@@ -23,6 +23,7 @@ from ipaddress import IPv4Address, ip_interface
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace.traffic import DependencyEffect, DependencyFailed, HealthCheckStarved
 from simswarm.swarm.model.networks import extract_service_name
 from simswarm.swarm.node.networks import INGRESS, NodeNetworks
 from simswarm.worlds.sim.distributions import Draws, sampler
@@ -365,10 +366,11 @@ class Server:
         del self._waiting[probe]
         self._servers.world.observe(
             self.node,
-            "application.overloaded",
-            **dict(self.container.config.trace_fields),
-            timeout=probe.timeout / SECOND,
-            queued=len(self._waiting),
+            HealthCheckStarved(
+                **self.container.config.trace_fields,
+                timeout=probe.timeout / SECOND,
+                queued=len(self._waiting),
+            ),
         )
         probe.on_result(False)
 
@@ -398,7 +400,11 @@ class Server:
             exchange.on_server_ended()
 
     def _probe_dependencies(
-        self, names: Sequence[str], effect: str, timeout: Duration, report: Callable[[bool], None]
+        self,
+        names: Sequence[str],
+        effect: DependencyEffect,
+        timeout: Duration,
+        report: Callable[[bool], None],
     ) -> None:
         """Send a request to each name in turn; report False as soon as one fails."""
         if not names:
@@ -420,10 +426,10 @@ class Server:
         )
         Exchange(self._servers, spec, self._entropy, on_outcome).start()
 
-    def _record_dependency_failure(self, name: str, effect: str, error: str) -> None:
-        task = dict(self.container.config.trace_fields)
-        observe = self._servers.world.observe
-        observe(self.node, "application.needs", **task, name=name, effect=effect, error=error)
+    def _record_dependency_failure(self, name: str, effect: DependencyEffect, error: str) -> None:
+        task = self.container.config.trace_fields
+        record = DependencyFailed(**task, name=name, effect=effect, error=error)
+        self._servers.world.observe(self.node, record)
 
     # ── service discovery ────────────────────────────────────────────────────────────────────
 

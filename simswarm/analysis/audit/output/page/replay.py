@@ -12,7 +12,9 @@ from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace import TraceRecord
+from simswarm.swarm.base.trace.containers import ContainerChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed
+from simswarm.swarm.base.trace.record import TraceRecord
 
 
 class Replay(NamedTuple):
@@ -53,6 +55,6 @@ def find_moment_of_damage(recording: Recording, fault_at: Instant) -> Instant:
 
 
 def _is_loss(record: TraceRecord) -> bool:
-    if record.kind == "engine.container":
-        return bool(record.get("action") == "die")
-    return record.kind == "process.crash"
+    if isinstance(record, ContainerChanged):
+        return record.action == "die"
+    return isinstance(record, ProcessCrashed)
