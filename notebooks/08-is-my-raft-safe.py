@@ -89,8 +89,8 @@ with quorums(commit=2, elect=4):
 verdicts
 
 # %% [markdown]
-# No run fails. In the undecided ones, too few members were left to make progress, which is the price of this variation. Now swap
-# the two sizes.
+# No run fails. The undecided ones are `not recoverable`: too few members were left to make progress, which is the price of this
+# variation. Now swap the two sizes.
 
 # %%
 with quorums(commit=4, elect=2):
@@ -101,7 +101,14 @@ print(counterexample.lock(), end="")
 # ## Read the counterexample
 #
 # The search has found a violation, and has then removed every fault that the violation doesn't need. What is left is the scenario
-# above. Its elections show the cause:
+# above: its `events` are the faults, and `x-hunt` describes the clients and the network. The violation lists the operations that no
+# order can explain, each with its start and end. Every write has a value of its own, such as `2.1` for the first one of client 2.
+
+# %%
+print(counterexample.invariants[0].violations[0].message.replace("; ", "\n").replace(": ", ":\n", 1))
+
+# %% [markdown]
+# The run's elections show the cause:
 
 # %%
 elections = counterexample.result["raft"]["leader_changes"]
@@ -121,8 +128,8 @@ counterexample.view()
 # ## Which pairs survive?
 #
 # Theory asks for two overlaps. Every election must meet every commit (`commit + elect > 5`), so that a new leader has all committed
-# entries. Any two elections must meet too (`2 * elect > 5`), so that a term has one leader. The next cell gives each pair only 25
-# examples, and doesn't shrink.
+# entries. Any two elections must meet too (`2 * elect > 5`), so that a term has one leader; Paxos needs no such rule, because
+# its proposers never share a ballot. The next cell gives each pair only 25 examples, and doesn't shrink.
 
 # %%
 SIZES, EXAMPLES = (2, 3, 4), 25
@@ -169,8 +176,8 @@ plt.show()
 # %% [markdown]
 # Every pair that fails is unsafe: a counterexample is a proof. But **a search that finds nothing proves nothing**. Committing on four
 # and electing with two is unsafe, as you have seen, yet only about one example in a hundred shows it, because two candidates must
-# campaign in the same term. A short search will usually miss that. Use a test to find mistakes early, and a proof or a model checker
-# to rule them out.
+# campaign in the same term. A short search will usually miss that, also with commits on three. Use a test to find mistakes early,
+# and a proof or a model checker to rule them out.
 #
 # ## Exercises
 #
