@@ -8,13 +8,8 @@ from typing import Literal, get_args
 from simswarm.docker.units import strip_image_digest
 from simswarm.play.playground import Playground
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.swarm.base.trace.committed import NodeStateChanged, TaskStateChanged
-from simswarm.swarm.base.trace.consensus import RaftRoleChanged
-from simswarm.swarm.base.trace.containers import ContainerChanged
-from simswarm.swarm.base.trace.gossip import MemberStateChanged
+from simswarm.swarm.base.trace import committed, consensus, containers, gossip, scenario, traffic
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.base.trace.scenario import EventFired
-from simswarm.swarm.base.trace.traffic import ResponseReceived
 
 Layer = Literal["tasks", "raft", "gossip", "requests", "trust"]
 STEP_LIMIT: Duration = 30 * SECOND
@@ -68,7 +63,9 @@ async def step_to_next_event(playground: Playground, layer: Layer | None) -> Non
                 playground.pause(f"no event for {STEP_LIMIT // SECOND} s")
 
 
-def _name_task(record: TaskStateChanged | ContainerChanged, node: str | None) -> str:
+def _name_task(
+    record: committed.TaskStateChanged | containers.ContainerChanged, node: str | None
+) -> str:
     """Name a task with its image, because the old and the new task of an update share a slot."""
     image = strip_image_digest(record.image)
     return f"{record.service}.{record.slot or node} ({image})"
@@ -78,18 +75,18 @@ def _describe_record(record: TraceRecord, layer: Layer) -> Iterator[str]:
     """Yield the description of a trace record if the layer draws it."""
     node = record.node
     match layer, record:
-        case _, EventFired():
+        case _, scenario.EventFired():
             yield record.text
-        case "tasks", TaskStateChanged() if record.previous != record.to:
+        case "tasks", committed.TaskStateChanged() if record.previous != record.to:
             yield f"task {_name_task(record, record.assigned)} is {record.to}"
-        case "tasks", ContainerChanged(action="start" | "die"):
+        case "tasks", containers.ContainerChanged(action="start" | "die"):
             yield f"container of {_name_task(record, node)} on {node}: {record.action}"
-        case "tasks", NodeStateChanged():
+        case "tasks", committed.NodeStateChanged():
             yield f"the managers see {record.subject} as {record.to}"
-        case "raft", RaftRoleChanged():
+        case "raft", consensus.RaftRoleChanged():
             yield f"{node} is {record.role} in term {record.term}"
-        case "gossip", MemberStateChanged():
+        case "gossip", gossip.MemberStateChanged():
             yield f"{node} sees {record.subject} as {record.to}"
-        case "requests", ResponseReceived():
+        case "requests", traffic.ResponseReceived():
             outcome = record.error or f"{record.answerer} responds"
             yield f"request at {node}: {outcome}"

@@ -10,30 +10,8 @@ from simswarm.docker.units import format_size, truncate_with_ellipsis
 from simswarm.report.facts.history import FaultSpan
 from simswarm.report.facts.links import MILLION, describe_affected_traffic
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.swarm.base.trace.consensus import RaftRoleChanged, StepDownCause
-from simswarm.swarm.base.trace.faults import (
-    ClockChanged,
-    ConnectionsReset,
-    DiskChanged,
-    LinkChanged,
-    Lose,
-    MemoryOccupied,
-    NetworkHealed,
-    NetworkPartitioned,
-    PowerSwitched,
-    ProcessCrashed,
-    ProcessPaused,
-    ProcessResumed,
-    ProcessSlowed,
-    RegistryChanged,
-    RoutesChanged,
-    SwitchCrashed,
-    SwitchRestarted,
-    TimersDelayed,
-)
-from simswarm.swarm.base.trace.nodes import NodeLeft, TasksNotStored, TaskUnbound
+from simswarm.swarm.base.trace import consensus, faults, nodes, traffic
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.base.trace.traffic import ResponseReceived
 
 BILLION = 1_000_000_000
 
@@ -54,12 +32,12 @@ def format_span(duration: Duration) -> str:
     return f"{minutes}m{rest:02d}s"
 
 
-def describe_step_down(record: RaftRoleChanged) -> str:
+def describe_step_down(record: consensus.RaftRoleChanged) -> str:
     """Describe that a leader steps down, with the reason if the record has one."""
     if not record.cause:
         return f"{record.node} steps down"
     subject = record.subject or "another manager"
-    reasons: dict[StepDownCause, str] = {
+    reasons: dict[consensus.StepDownCause, str] = {
         "higher_term": f"it sees the higher term {record.term} in a message from {subject}",
         "transfer": f"it transfers leadership to {subject}",
         "no_quorum": "it has lost contact with the quorum",
@@ -69,7 +47,7 @@ def describe_step_down(record: RaftRoleChanged) -> str:
     return f"{record.node} steps down: {reasons[record.cause]}"
 
 
-def describe_crash(record: ProcessCrashed) -> str:
+def describe_crash(record: faults.ProcessCrashed) -> str:
     """Describe the crash or the stop of a node."""
     node = record.node
     why = truncate_to_one_line(record.reason)
@@ -77,11 +55,11 @@ def describe_crash(record: ProcessCrashed) -> str:
         return f"{node} is stopped by its user" if why == "shutdown" else f"{node} stops: {why}"
     if record.containers != "die":
         return f"{node}'s dockerd is killed, its containers keep running"
-    how: dict[Lose, str] = {"unsynced": "loses power", "disk": "crashes and loses its disk"}
+    how: dict[faults.Lose, str] = {"unsynced": "loses power", "disk": "crashes and loses its disk"}
     return f"{node} {how.get(record.lose, 'is killed')}"
 
 
-def _describe_link_extras(record: LinkChanged) -> list[str]:
+def _describe_link_extras(record: faults.LinkChanged) -> list[str]:
     """Describe a link fault's additional settings, such as bandwidth, MTU and loss bursts."""
     parts = []
     if record.bandwidth:
@@ -97,7 +75,7 @@ def _describe_link_extras(record: LinkChanged) -> list[str]:
     return parts
 
 
-def describe_disk_problems(record: DiskChanged) -> str:
+def describe_disk_problems(record: faults.DiskChanged) -> str:
     """Describe the new state of a disk, or return "" if it is healthy."""
     if record.corrupt:
         return f"is damaged: {record.corrupt}"
@@ -115,7 +93,7 @@ def describe_disk_problems(record: DiskChanged) -> str:
     return " and ".join(parts)
 
 
-def _describe_clock(record: ClockChanged) -> str:
+def _describe_clock(record: faults.ClockChanged) -> str:
     """Describe a change of a clock."""
     parts = []
     moved = record.skew + record.jump
@@ -129,7 +107,7 @@ def _describe_clock(record: ClockChanged) -> str:
     return " and ".join(parts) or "is unchanged"
 
 
-def _describe_link_fault(record: LinkChanged) -> str:
+def _describe_link_fault(record: faults.LinkChanged) -> str:
     """Describe a fault of links."""
     names = (" ".join(record.sources), " ".join(record.targets))
     # a few names, or their number
@@ -152,7 +130,7 @@ def _format_groups(groups: tuple[str, ...]) -> str:
     return " | ".join(groups).replace(",", " ")
 
 
-def _describe_response(record: ResponseReceived) -> str:
+def _describe_response(record: traffic.ResponseReceived) -> str:
     port, host = record.port, record.name or record.node
     sender = f" from {record.caller}" if record.caller else ""
     request = f"the request{sender} to {host}:{port}" if port else f"the ping{sender} to {host}"
@@ -170,60 +148,60 @@ def describe_record(record: TraceRecord) -> str | None:
     """Return a record's sentence: "" if it needs none, and None if its kind never has one."""
     node = record.node
     match record:
-        case ProcessCrashed():
+        case faults.ProcessCrashed():
             return describe_crash(record)
-        case PowerSwitched():
+        case faults.PowerSwitched():
             return f"{node} is switched {'on' if record.on else 'off'}"
-        case ProcessPaused():
+        case faults.ProcessPaused():
             return f"dockerd on {node} hangs; its containers keep running"
-        case ProcessResumed():
+        case faults.ProcessResumed():
             return f"{node} resumes"
-        case ProcessSlowed(service_time=0):
+        case faults.ProcessSlowed(service_time=0):
             return f"{node} is back to normal speed"
-        case ProcessSlowed():
+        case faults.ProcessSlowed():
             return f"{node} takes {format_span(record.service_time)} for every step"
-        case TimersDelayed(lateness=late):
+        case faults.TimersDelayed(lateness=late):
             return f"timers of {node} are {f'{late} late' if late else 'on time'}"
-        case NetworkPartitioned(groups=groups):
+        case faults.NetworkPartitioned(groups=groups):
             return (
                 f"the network splits{describe_affected_traffic(record)}: {_format_groups(groups)}"
             )
-        case LinkChanged():
+        case faults.LinkChanged():
             return _describe_link_fault(record)
-        case RoutesChanged(groups=()) | ConnectionsReset(count=0):
+        case faults.RoutesChanged(groups=()) | faults.ConnectionsReset(count=0):
             return ""
-        case RoutesChanged():
+        case faults.RoutesChanged():
             return f"no route remains between these groups: {_format_groups(record.groups)}"
-        case ConnectionsReset():
+        case faults.ConnectionsReset():
             return f"the connections between {' and '.join(record.targets)} break"
-        case SwitchCrashed():
+        case faults.SwitchCrashed():
             return f"the switch {record.targets[0]} loses power"
-        case SwitchRestarted():
+        case faults.SwitchRestarted():
             return f"the switch {record.targets[0]} is back"
-        case NetworkHealed():
+        case faults.NetworkHealed():
             return "the network heals"
-        case NodeLeft():
+        case nodes.NodeLeft():
             return f"{node} has left the swarm without notifying the managers"
-        case TaskUnbound():
+        case nodes.TaskUnbound():
             return (
                 f"the start of a task of {record.service} on {node} was interrupted: "
                 "the task counts as running, healthy or not, but gets no DNS name and no requests"
             )
-        case TasksNotStored():
+        case nodes.TasksNotStored():
             return (
                 f"{node} can't store new tasks on its full disk: they stay accepted, "
                 "so Swarm doesn't replace them"
             )
-        case ResponseReceived():
+        case traffic.ResponseReceived():
             return _describe_response(record)
-        case DiskChanged():
+        case faults.DiskChanged():
             return f"disk of {node} {describe_disk_problems(record) or 'is healthy'}"
-        case RegistryChanged():
+        case faults.RegistryChanged():
             return f"the registry is {'down' if record.down else 'up'}"
-        case MemoryOccupied(used=0):
+        case faults.MemoryOccupied(used=0):
             return f"other processes on {node} have freed their memory"
-        case MemoryOccupied():
+        case faults.MemoryOccupied():
             return f"other processes on {node} use {format_size(record.used)} of memory"
-        case ClockChanged():
+        case faults.ClockChanged():
             return f"clock of {node} {_describe_clock(record)}"
     return None

@@ -50,40 +50,12 @@ from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.scenario.programs.inference import InferenceResult, infer_applications
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace import consensus, containers, faults, nodes, traffic
 from simswarm.swarm.base.trace.committed import (
     NodeAvailabilityChanged,
     NodeRemoved,
     NodeRoleChanged,
     NodeStateChanged,
-)
-from simswarm.swarm.base.trace.consensus import RaftMembershipChanged, RaftRoleChanged
-from simswarm.swarm.base.trace.containers import ContainerChanged, ListeningChanged
-from simswarm.swarm.base.trace.faults import (
-    ConnectionsReset,
-    LinkChanged,
-    NetworkHealed,
-    NetworkPartitioned,
-    PowerSwitched,
-    ProcessBooted,
-    ProcessCrashed,
-    ProcessPaused,
-    ProcessRestarted,
-    ProcessResumed,
-    ProcessSlowed,
-    RoutesChanged,
-    SwitchCrashed,
-    SwitchRestarted,
-    TimersDelayed,
-)
-from simswarm.swarm.base.trace.nodes import (
-    CertificateExpired,
-    CertificateRenewed,
-    JoinRefused,
-    ManagerSwitched,
-    NodeFailed,
-    NodeLeft,
-    NodeLocked,
-    NodeStopping,
 )
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.scenario import (
@@ -91,12 +63,6 @@ from simswarm.swarm.base.trace.scenario import (
     InvariantFailed,
     PatchAdvanced,
     SwarmFormed,
-)
-from simswarm.swarm.base.trace.traffic import (
-    CallTraced,
-    ConnectionBroke,
-    RequestFailed,
-    RequestServed,
 )
 from simswarm.swarm.store import Change, Deleted
 from simswarm.worlds.world import World
@@ -107,21 +73,33 @@ CONDITION_PERIOD: Duration = SECOND
 
 _NETWORK_RECORDS: frozenset[type[TraceRecord]] = frozenset(
     {
-        *(NetworkPartitioned, LinkChanged, NetworkHealed, ConnectionsReset, RoutesChanged),
-        *(SwitchCrashed, SwitchRestarted),
+        *(
+            faults.NetworkPartitioned,
+            faults.LinkChanged,
+            faults.NetworkHealed,
+            faults.ConnectionsReset,
+            faults.RoutesChanged,
+        ),
+        *(faults.SwitchCrashed, faults.SwitchRestarted),
     }
 )
 _RELEVANT_RECORDS = _NETWORK_RECORDS.union(
-    (RequestFailed, RequestServed, CallTraced, ConnectionBroke, PatchAdvanced)
+    (
+        traffic.RequestFailed,
+        traffic.RequestServed,
+        traffic.CallTraced,
+        traffic.ConnectionBroke,
+        PatchAdvanced,
+    )
 )
 """The records that trigger an evaluation of the expectations, in addition to state changes."""
 _CONNECTIVITY_RECORDS = _NETWORK_RECORDS.union(
-    (ProcessBooted, ProcessCrashed, ProcessRestarted, PowerSwitched),
-    (ProcessPaused, ProcessResumed, ProcessSlowed, TimersDelayed),
+    (faults.ProcessBooted, faults.ProcessCrashed, faults.ProcessRestarted, faults.PowerSwitched),
+    (faults.ProcessPaused, faults.ProcessResumed, faults.ProcessSlowed, faults.TimersDelayed),
     (NodeStateChanged, NodeAvailabilityChanged, NodeRoleChanged, NodeRemoved),
-    (NodeStopping, NodeLeft, NodeFailed, NodeLocked, JoinRefused),
-    (CertificateExpired, CertificateRenewed),
-    (ManagerSwitched, RaftRoleChanged, RaftMembershipChanged),
+    (nodes.NodeStopping, nodes.NodeLeft, nodes.NodeFailed, nodes.NodeLocked, nodes.JoinRefused),
+    (nodes.CertificateExpired, nodes.CertificateRenewed),
+    (nodes.ManagerSwitched, consensus.RaftRoleChanged, consensus.RaftMembershipChanged),
 )
 """The records that can change `ClusterView.connectivity`."""
 
@@ -389,9 +367,9 @@ class Simulation:
         self.view.health_checks.on_record(record)
         self._image_steps.on_record(record)
         self._lost_changes.on_record(record)
-        if isinstance(record, ContainerChanged) and record.action == "start":
+        if isinstance(record, containers.ContainerChanged) and record.action == "start":
             self.view.data.on_container_start(record)
-        elif isinstance(record, ListeningChanged):
+        elif isinstance(record, containers.ListeningChanged):
             self.view.data.on_listening_change(record)
         elif type(record) in _CONNECTIVITY_RECORDS:
             self.view.invalidate_connectivity()

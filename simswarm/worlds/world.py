@@ -19,19 +19,7 @@ from typing import NamedTuple, TypeVar
 
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace.faults import (
-    Fate,
-    LinkChanged,
-    LinkKind,
-    Lose,
-    NetworkHealed,
-    NetworkPartitioned,
-    ProcessPaused,
-    ProcessResumed,
-    RoutesChanged,
-    SwitchCrashed,
-    SwitchRestarted,
-)
+from simswarm.swarm.base.trace import faults
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.config import NodeConfig
@@ -60,7 +48,7 @@ AnyMachine = TypeVar("AnyMachine", bound=Machine)
 
 
 class _NetworkFault(NamedTuple):
-    kind: type[NetworkPartitioned | LinkChanged]
+    kind: type[faults.NetworkPartitioned | faults.LinkChanged]
     """The kind of the record that describes the fault."""
     sides: Sequence[Sequence[str]]
     """The groups of nodes or switches between which the fault was injected."""
@@ -223,7 +211,9 @@ class World(ABC):
         """Return True if a node has a session with a manager, as far as this world can observe."""
 
     @abstractmethod
-    def crash(self, name: str, lose: Lose = "nothing", *, containers: Fate = "die") -> bool:
+    def crash(
+        self, name: str, lose: faults.Lose = "nothing", *, containers: faults.Fate = "die"
+    ) -> bool:
         """Crash a node immediately. Return False if it is already down.
 
         Args:
@@ -272,7 +262,7 @@ class World(ABC):
         host = self.host(name)
         if not host.up or host.paused:
             return False
-        self._set_fault(name, ProcessPaused(targets=(name,)), is_active=True)
+        self._set_fault(name, faults.ProcessPaused(targets=(name,)), is_active=True)
         host.pause()
         return True
 
@@ -281,8 +271,8 @@ class World(ABC):
         host = self.host(name)
         if not host.paused:
             return False
-        self.observe(name, ProcessResumed(targets=(name,)))
-        self._fault_log.end(name, ProcessPaused)
+        self.observe(name, faults.ProcessResumed(targets=(name,)))
+        self._fault_log.end(name, faults.ProcessPaused)
         host.resume()
         return True
 
@@ -343,11 +333,11 @@ class World(ABC):
         if is_on == (switch in self.switched_off):
             self._faults.set_power(switch, is_on=is_on)
             if is_on:
-                self.observe("", SwitchRestarted(targets=(switch,)))
-                self._fault_log.end("", SwitchCrashed, subject=switch)
+                self.observe("", faults.SwitchRestarted(targets=(switch,)))
+                self._fault_log.end("", faults.SwitchCrashed, subject=switch)
             else:
-                self.observe("", SwitchCrashed(targets=(switch,)))
-                self._fault_log.begin("", SwitchCrashed, subject=switch)
+                self.observe("", faults.SwitchCrashed(targets=(switch,)))
+                self._fault_log.begin("", faults.SwitchCrashed, subject=switch)
 
     def observe_routes(self) -> None:
         """Add a trace record if the topology has split into different disconnected node groups."""
@@ -355,10 +345,10 @@ class World(ABC):
         groups = tuple(map(",".join, islands)) if len(islands) > 1 else ()
         if groups != self._islands:
             self._islands = groups
-            self.observe("", RoutesChanged(groups=groups))
+            self.observe("", faults.RoutesChanged(groups=groups))
 
     def partition(
-        self, groups: Sequence[Sequence[str]], only: tuple[LinkKind, ...] = LINK_KINDS
+        self, groups: Sequence[Sequence[str]], only: tuple[faults.LinkKind, ...] = LINK_KINDS
     ) -> FaultID:
         """Cut every link between nodes of different groups, and return the id of the fault.
 
@@ -373,8 +363,10 @@ class World(ABC):
         fault = self._faults.partition(groups, only)
         labels = tuple(",".join(group) for group in groups)
         kinds = _omit_if_all(only)
-        self.observe("", NetworkPartitioned(targets=names, groups=labels, fault=fault, only=kinds))
-        self._begin_network_fault(fault, _NetworkFault(NetworkPartitioned, groups))
+        self.observe(
+            "", faults.NetworkPartitioned(targets=names, groups=labels, fault=fault, only=kinds)
+        )
+        self._begin_network_fault(fault, _NetworkFault(faults.NetworkPartitioned, groups))
         return fault
 
     def set_link(
@@ -384,7 +376,7 @@ class World(ABC):
         link: LinkFault,
         *,
         oneway: bool = False,
-        only: tuple[LinkKind, ...] = LINK_KINDS,
+        only: tuple[faults.LinkKind, ...] = LINK_KINDS,
     ) -> FaultID:
         """Apply a fault to the links from sources to targets, and back unless `oneway`.
 
@@ -401,7 +393,7 @@ class World(ABC):
         fault = self._faults.shape(from_, to, link, oneway=oneway, only=only)
         self.observe(
             "",
-            LinkChanged(
+            faults.LinkChanged(
                 targets=to,
                 sources=from_,
                 fault=fault,
@@ -419,7 +411,7 @@ class World(ABC):
                 only=_omit_if_all(only),
             ),
         )
-        self._begin_network_fault(fault, _NetworkFault(LinkChanged, (from_, to)))
+        self._begin_network_fault(fault, _NetworkFault(faults.LinkChanged, (from_, to)))
         return fault
 
     def _begin_network_fault(self, id: FaultID, fault: _NetworkFault) -> None:
@@ -427,7 +419,7 @@ class World(ABC):
             self._network_faults[id] = fault
             self._fault_log.begin("", fault.kind, subject=id)
 
-    def _record_heal(self, heal: NetworkHealed) -> None:
+    def _record_heal(self, heal: faults.NetworkHealed) -> None:
         """Record a heal, and the end of each network fault that no longer affects any link."""
         self.observe("", heal)
         for id, fault in list(self._network_faults.items()):
@@ -449,25 +441,25 @@ class World(ABC):
         """Heal one network fault, or all if `fault` is None. Return False if it isn't active."""
         if fault is None:
             self._faults.heal_all()
-            self._record_heal(NetworkHealed(targets=tuple(self.hosts), fault=None))
+            self._record_heal(faults.NetworkHealed(targets=tuple(self.hosts), fault=None))
             return True
         ended = self._faults.heal(fault)
         if ended:
-            self._record_heal(NetworkHealed(targets=(), fault=fault))
+            self._record_heal(faults.NetworkHealed(targets=(), fault=fault))
         return ended
 
     def heal_nodes(self, names: Sequence[str]) -> None:
         """Heal all network faults on the links to and from these nodes."""
         targets = self._flatten_and_validate_names(names)
         self._faults.heal_nodes(names)
-        self._record_heal(NetworkHealed(targets=targets, fault=None))
+        self._record_heal(faults.NetworkHealed(targets=targets, fault=None))
 
     def heal_groups(self, groups: Sequence[Sequence[str]]) -> None:
         """Heal all network faults between nodes of different groups."""
         targets = self._flatten_and_validate_names(*groups)
         self._faults.heal_groups(groups)
         group_labels = tuple(",".join(group) for group in groups)
-        self._record_heal(NetworkHealed(targets=targets, fault=None, groups=group_labels))
+        self._record_heal(faults.NetworkHealed(targets=targets, fault=None, groups=group_labels))
 
     @property
     def has_network_faults(self) -> bool:
@@ -485,7 +477,7 @@ class World(ABC):
         """Return True if the control-plane link from `source` to `target` is cut."""
         return self._faults.condition(source, target).cut
 
-    def get_link_condition(self, source: str, target: str, kind: LinkKind) -> Condition:
+    def get_link_condition(self, source: str, target: str, kind: faults.LinkKind) -> Condition:
         """Return the combined effect of faults and topology on one kind of link between nodes."""
         return self._faults.condition(source, target, kind)
 
@@ -523,7 +515,7 @@ def _as_name_tuple(names: str | Sequence[str]) -> tuple[str, ...]:
     return (names,) if isinstance(names, str) else tuple(names)
 
 
-def _omit_if_all(kinds: tuple[LinkKind, ...]) -> tuple[LinkKind, ...] | None:
+def _omit_if_all(kinds: tuple[faults.LinkKind, ...]) -> tuple[faults.LinkKind, ...] | None:
     return None if kinds == LINK_KINDS else kinds
 
 

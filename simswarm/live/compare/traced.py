@@ -22,25 +22,7 @@ from simswarm.live.compare.steps import (
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.base.trace.committed import (
-    NodeRemoved,
-    NodeRoleChanged,
-    NodeStateChanged,
-    ServiceSpecChanged,
-    TaskMessageChanged,
-    TaskRemoved,
-    TaskStateChanged,
-    UpdateStateChanged,
-)
-from simswarm.swarm.base.trace.consensus import RaftRoleChanged
-from simswarm.swarm.base.trace.faults import (
-    NetworkHealed,
-    NetworkPartitioned,
-    ProcessCrashed,
-    ProcessPaused,
-    ProcessRestarted,
-    ProcessResumed,
-)
+from simswarm.swarm.base.trace import committed, consensus, faults
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.scenario import CallEnded, EventFired
 
@@ -68,8 +50,8 @@ def read_trace(
         rates[to] = rates.get(to, 0.0) + SECOND / flow.rate.interval
     tasks = tuple(_extract_task_histories(relevant))
     calls = [record for record in relevant if isinstance(record, CallEnded) and not record.error]
-    roles = [record for record in relevant if isinstance(record, NodeRoleChanged)]
-    leads = [record for record in relevant if isinstance(record, RaftRoleChanged)]
+    roles = [record for record in relevant if isinstance(record, committed.NodeRoleChanged)]
+    leads = [record for record in relevant if isinstance(record, consensus.RaftRoleChanged)]
     return History(
         name=name,
         steps=tuple(sorted(_extract_steps(relevant), key=lambda step: step.t)),
@@ -78,7 +60,7 @@ def read_trace(
         updates=tuple(
             UpdateChange(record.t, record.service, record.to, record.message)
             for record in relevant
-            if isinstance(record, UpdateStateChanged) and record.to
+            if isinstance(record, committed.UpdateStateChanged) and record.to
         ),
         leaders=tuple(
             leader_changes((lead.t, lead.node) for lead in leads if lead.role == "leader")
@@ -115,25 +97,25 @@ def _extract_steps(records: Iterable[TraceRecord]) -> Iterator[ScenarioStep]:
                     del tried[line]
                     steps = parse_command_steps(began, line, record.target, t - began)
                     yield from (step for step in steps if step.verb != "create")
-            case ServiceSpecChanged(action="create", service=name):
+            case committed.ServiceSpecChanged(action="create", service=name):
                 # created by a command, or by the scenario's own stack
                 yield ScenarioStep(t, "create", name, f"service create {name}")
             case EventFired(action="container", service=service) if record.targets:
                 yield ScenarioStep(t, END_CONTAINER, service or "", record.text)
-            case ProcessCrashed():
+            case faults.ProcessCrashed():
                 yield from _list_node_steps(t, "crash", record.targets)
-            case ProcessRestarted():
+            case faults.ProcessRestarted():
                 yield from _list_node_steps(t, "boot", record.targets)
-            case ProcessPaused():
+            case faults.ProcessPaused():
                 yield from _list_node_steps(t, "freeze", record.targets)
-            case ProcessResumed():
+            case faults.ProcessResumed():
                 yield from _list_node_steps(t, "resume", record.targets)
-            case NetworkPartitioned(fault=fault):
+            case faults.NetworkPartitioned(fault=fault):
                 # all nodes outside the largest part are cut off
                 parts = sorted((group.split(",") for group in record.groups), key=len)
                 groups[fault] = [node for part in parts[:-1] for node in part]
                 yield from _list_node_steps(t, "cut off", groups[fault])
-            case NetworkHealed():
+            case faults.NetworkHealed():
                 for fault in list(groups) if record.fault is None else [record.fault]:
                     yield from _list_node_steps(t, "reconnect", groups.pop(fault, []))
 
@@ -143,9 +125,14 @@ def _list_node_steps(t: float, verb: str, nodes: Iterable[str]) -> list[Scenario
 
 
 def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHistory]:
-    by_task: dict[str, list[TaskStateChanged | TaskMessageChanged | TaskRemoved]] = {}
+    by_task: dict[
+        str, list[committed.TaskStateChanged | committed.TaskMessageChanged | committed.TaskRemoved]
+    ] = {}
     for record in records:
-        if isinstance(record, TaskStateChanged | TaskMessageChanged | TaskRemoved):
+        if isinstance(
+            record,
+            committed.TaskStateChanged | committed.TaskMessageChanged | committed.TaskRemoved,
+        ):
             by_task.setdefault(record.task, []).append(record)
     for task_records in by_task.values():
         changes = []
@@ -154,10 +141,10 @@ def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHist
         desired = "running"
         exit = None
         for record in task_records:
-            if isinstance(record, TaskRemoved):
+            if isinstance(record, committed.TaskRemoved):
                 gone = record.t
                 continue
-            if isinstance(record, TaskStateChanged):
+            if isinstance(record, committed.TaskStateChanged):
                 state, desired, exit = record.to, record.desired, record.exit_code
             else:
                 state = record.state
@@ -165,13 +152,13 @@ def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHist
             changes.append(TaskChange(record.t, state, desired, record.error, exit, node))
         if changes:
             slot = str(first.slot or first.assigned or "")
-            image = first.image if isinstance(first, TaskStateChanged) else ""
+            image = first.image if isinstance(first, committed.TaskStateChanged) else ""
             yield TaskHistory(first.service, slot, image, first.t, tuple(changes), gone, first.task)
 
 
 def _extract_node_changes(records: Iterable[TraceRecord]) -> Iterator[NodeChange]:
     for record in records:
-        if isinstance(record, NodeStateChanged):
+        if isinstance(record, committed.NodeStateChanged):
             yield NodeChange(record.t, record.subject, record.to, record.message)
-        elif isinstance(record, NodeRemoved):
+        elif isinstance(record, committed.NodeRemoved):
             yield NodeChange(record.t, record.subject, "gone")

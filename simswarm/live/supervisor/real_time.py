@@ -31,23 +31,14 @@ from simswarm.live.supervisor.notes import DeduplicatedWarnings
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.errors import SimswarmError, Unavailable, Unsupported, describe_os_error
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace import faults, live, scenario, traffic
 from simswarm.swarm.base.trace.containers import (
     ContainerChanged,
     HealthChanged,
     ListeningChanged,
     NetworkCopyChanged,
 )
-from simswarm.swarm.base.trace.faults import (
-    Fate,
-    Lose,
-    ProcessBooted,
-    ProcessCrashed,
-    ProcessRestarted,
-)
-from simswarm.swarm.base.trace.live import HostFaulted, RoundTripsMeasured, WritesKept
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.base.trace.scenario import CallEnded, ExpectationDecided
-from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.store import Change
 from simswarm.worlds.live.guest.commands import (
@@ -85,7 +76,12 @@ LAG: Duration = 30 * MILLISECOND
 TURN_SECONDS = 0.01
 """Interval for reading traces and running due callbacks."""
 READ_PERIOD: Duration = 10 * MILLISECOND
-_Conclusion: TypeAlias = ExpectationDecided | FlowStateChanged | RequestFailed | HostFaulted
+_Conclusion: TypeAlias = (
+    scenario.ExpectationDecided
+    | traffic.FlowStateChanged
+    | traffic.RequestFailed
+    | live.HostFaulted
+)
 """The kinds of record that are derived from observations, and so belong at the observed time. If
 they were scheduled like other records, those from the end of a run would be lost.
 """
@@ -252,13 +248,13 @@ class RealTimeWorld(World):
         """Record the start of a node's process, or the completion of the node's boot."""
         self._boots.pop(name, None)
         number = self.host(name).boot_number
-        kind = ProcessRestarted if number > 1 else ProcessBooted
+        kind = faults.ProcessRestarted if number > 1 else faults.ProcessBooted
         record = kind(targets=(name,), boot=number)
         self.add_entry(name, Observed(at or time.monotonic_ns(), record))
-        self._fault_log.end(name, ProcessCrashed)
+        self._fault_log.end(name, faults.ProcessCrashed)
 
     def _record_crash(
-        self, name: str, lose: Lose, *, reason: str = "", containers: Fate = "die"
+        self, name: str, lose: faults.Lose, *, reason: str = "", containers: faults.Fate = "die"
     ) -> None:
         """Record a node's crash, unless it was still booting and so was never up."""
         self._stopping.discard(name)
@@ -266,7 +262,7 @@ class RealTimeWorld(World):
             return
         self._fault_log.record_crash(name, lose, reason, containers)
         if lose == "unsynced" and (why := self._keeps_writes.get(name)):
-            self.observe(name, WritesKept(reason=why))
+            self.observe(name, live.WritesKept(reason=why))
             text = f"the crash of {name} lost no unsynced writes: its host has no loop device"
             self.fault_warnings[f"{text} ({why})"] = None
 
@@ -337,7 +333,7 @@ class RealTimeWorld(World):
             seconds = self._wait_for(ping)
             lost = ROUND_TRIPS - len(seconds)
             self._recorder.record(
-                source, RoundTripsMeasured(target=target, seconds=seconds, lost=lost)
+                source, live.RoundTripsMeasured(target=target, seconds=seconds, lost=lost)
             )
             if seconds:
                 fleet.links.set_measured_latency(
@@ -407,7 +403,7 @@ class RealTimeWorld(World):
             self._recorder.record(node, record)
             return
         # A command has ended when its response came, and the observed time may be seconds behind.
-        at = self.now if isinstance(record, CallEnded) else time.monotonic_ns()
+        at = self.now if isinstance(record, scenario.CallEnded) else time.monotonic_ns()
         self.add_entry(node, Observed(at, record))
 
     def get_buffered_records(self, kind: type[TraceRecord]) -> list[TraceRecord]:
@@ -545,7 +541,7 @@ class RealTimeWorld(World):
         if self._recorder.origin is not None:
             at = time.monotonic_ns() - self.origin
             if self.host_faults.add(template, text, at):
-                self.observe("", HostFaulted(text=text))
+                self.observe("", live.HostFaulted(text=text))
             self.on_host_fault(at, text)
 
     def _on_event_loop_exception(

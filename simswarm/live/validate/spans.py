@@ -20,31 +20,13 @@ from typing import Literal, TypeAlias
 
 from simswarm.live.compare.history import STOPPING
 from simswarm.scenario.model.images import shorten_image_name
-from simswarm.swarm.base.trace.committed import NodeStateChanged, TaskStateChanged
-from simswarm.swarm.base.trace.consensus import RaftRoleChanged
-from simswarm.swarm.base.trace.containers import (
-    ContainerChanged,
-    ContainerRecord,
-    HealthChanged,
-    ListeningChanged,
-)
-from simswarm.swarm.base.trace.faults import (
-    LinkChanged,
-    NetworkHealed,
-    NetworkPartitioned,
-    PowerSwitched,
-    ProcessCrashed,
-    ProcessPaused,
-    ProcessRestarted,
-    ProcessResumed,
-)
+from simswarm.swarm.base.trace import committed, consensus, containers, faults, scenario
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.base.trace.scenario import EventFired
 
 Quantity = Literal["create", "start", "listen", "healthy", "stop", "exit", "boot"]
 Overlap = Literal["alone", "first", "queued"]
 """A start had its engine to itself, was the first of a burst, or found the engine busy."""
-Milestone: TypeAlias = TaskStateChanged | ContainerRecord
+Milestone: TypeAlias = committed.TaskStateChanged | containers.ContainerRecord
 Milestones: TypeAlias = dict[str, Milestone]
 """The first record of each milestone of a task, such as `assigned` or `start`."""
 KILLED = 137
@@ -88,7 +70,7 @@ def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
     for moment, record in _find_task_milestones(seen):
         by_task.setdefault(record.task, {}).setdefault(moment, record)
     disruptions = list(_find_delivery_disruptions(seen))
-    events = [record.t for record in seen if isinstance(record, EventFired)]
+    events = [record.t for record in seen if isinstance(record, scenario.EventFired)]
     overlaps = _classify_starts(seen, by_task)
     of_tasks = (
         replace(span, overlap=overlaps[task]) if span.quantity == "start" else span
@@ -102,11 +84,21 @@ def _find_delivery_disruptions(records: Iterable[TraceRecord]) -> Iterator[tuple
     """Yield (time, node) for each event that may delay delivery to a node; "" means all nodes."""
     for record in records:
         match record:
-            case NetworkPartitioned() | NetworkHealed() | LinkChanged() | RaftRoleChanged():
+            case (
+                faults.NetworkPartitioned()
+                | faults.NetworkHealed()
+                | faults.LinkChanged()
+                | consensus.RaftRoleChanged()
+            ):
                 yield record.t, ""
-            case ProcessCrashed() | ProcessRestarted() | ProcessPaused() | ProcessResumed():
+            case (
+                faults.ProcessCrashed()
+                | faults.ProcessRestarted()
+                | faults.ProcessPaused()
+                | faults.ProcessResumed()
+            ):
                 yield from ((record.t, node) for node in record.targets)
-            case NodeStateChanged():
+            case committed.NodeStateChanged():
                 yield record.t, record.subject
 
 
@@ -114,15 +106,15 @@ def _find_task_milestones(records: Iterable[TraceRecord]) -> Iterator[tuple[str,
     """Yield (milestone, record) for each task record that starts or ends a measured duration."""
     for record in records:
         match record:
-            case TaskStateChanged():
+            case committed.TaskStateChanged():
                 if record.assigned and record.to not in ("new", "pending"):
                     yield "assigned", record
                 yield "told to stop" if record.desired in STOPPING else record.desired, record
-            case ContainerChanged():
+            case containers.ContainerChanged():
                 yield record.action, record
-            case HealthChanged():
+            case containers.HealthChanged():
                 yield "healthy" if record.healthy else "unhealthy", record
-            case ListeningChanged() if record.listening:
+            case containers.ListeningChanged() if record.listening:
                 yield "listen", record
 
 
@@ -163,7 +155,7 @@ def _classify_starts(
 
 
 def _was_killed(record: Milestone) -> bool:
-    return isinstance(record, ContainerChanged) and record.exit_code == KILLED
+    return isinstance(record, containers.ContainerChanged) and record.exit_code == KILLED
 
 
 def _has_exited_by_itself(first: Milestones, events: list[float]) -> bool:
@@ -197,7 +189,7 @@ def _measure_task_durations(
             continue
         since = first[begins].t
         until = first[ends].t
-        starts_at_manager = isinstance(first[begins], TaskStateChanged)
+        starts_at_manager = isinstance(first[begins], committed.TaskStateChanged)
         is_delayed = any(since <= t <= until and where in ("", node) for t, where in disruptions)
         if until >= since and not (starts_at_manager and is_delayed):
             yield Span(
@@ -214,11 +206,11 @@ def _measure_task_durations(
 def _measure_node_boot_times(records: Iterable[TraceRecord]) -> Iterator[Span]:
     switched_on: dict[str, float] = {}
     for record in records:
-        if not isinstance(record, PowerSwitched | ProcessRestarted):
+        if not isinstance(record, faults.PowerSwitched | faults.ProcessRestarted):
             continue
         for node in record.targets:
             since = switched_on.pop(node, None)
-            if isinstance(record, ProcessRestarted) and since is not None:
+            if isinstance(record, faults.ProcessRestarted) and since is not None:
                 yield Span("boot", record.t - since, node=node)
-            elif isinstance(record, PowerSwitched) and record.on:
+            elif isinstance(record, faults.PowerSwitched) and record.on:
                 switched_on[node] = record.t

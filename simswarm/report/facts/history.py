@@ -19,45 +19,10 @@ from operator import itemgetter
 from typing import Generic, Literal, NamedTuple, TypeAlias, TypeVar
 
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace.committed import (
-    ModeName,
-    NodeAvailabilityChanged,
-    NodeObjectRecord,
-    NodeRemoved,
-    NodeStateChanged,
-    ServiceSpecChanged,
-    TaskStateChanged,
-)
-from simswarm.swarm.base.trace.consensus import NewClusterForced, RaftRoleChanged, RaftRoleName
-from simswarm.swarm.base.trace.containers import (
-    ContainerChanged,
-    ContainerRecord,
-    HealthChanged,
-    ListeningChanged,
-)
-from simswarm.swarm.base.trace.faults import (
-    FaultBegan,
-    FaultEnded,
-    ProcessBooted,
-    ProcessCrashed,
-    ProcessPaused,
-    ProcessRestarted,
-    ProcessResumed,
-)
-from simswarm.swarm.base.trace.gossip import OverlayMembershipChanged, ServiceRecordChanged
-from simswarm.swarm.base.trace.nodes import (
-    ConfigDelivered,
-    ConfigRemoved,
-    ManagerSwitched,
-    NodeFailed,
-    NodeLeft,
-    SecretDelivered,
-    SecretRemoved,
-    SessionChanged,
-)
+from simswarm.swarm.base.trace import committed, consensus, containers, faults, gossip, nodes
 from simswarm.swarm.base.trace.record import TraceRecord
 
-SecretRecord: TypeAlias = SecretDelivered | ConfigDelivered
+SecretRecord: TypeAlias = nodes.SecretDelivered | nodes.ConfigDelivered
 _Key = TypeVar("_Key")
 _Record = TypeVar("_Record", bound=TraceRecord)
 
@@ -86,7 +51,7 @@ class ContainerSpan:
     """True if the container is healthy or has no health check."""
     is_listening: bool = False
     end: Instant | None = None
-    crash: ProcessCrashed | None = None
+    crash: faults.ProcessCrashed | None = None
     """The `process.crash` that killed the container, if one did."""
     lost_at: Instant | None = None
     """The time of that crash, or of the fault after which the managers marked the node as down."""
@@ -97,7 +62,7 @@ class RoleSpan:
     """The interval in which a manager had one Raft role in one term, in its own view."""
 
     node: str
-    role: RaftRoleName
+    role: consensus.RaftRoleName
     term: int
     start: Instant
     end: Instant | None = None
@@ -118,9 +83,11 @@ class _NodeMemory:
     def __init__(self) -> None:
         self.secrets: dict[tuple[str, str], MemorySpan[SecretRecord]] = {}
         """The secrets and configs, by their type and name."""
-        self.attachments: dict[str, MemorySpan[OverlayMembershipChanged]] = {}
+        self.attachments: dict[str, MemorySpan[gossip.OverlayMembershipChanged]] = {}
         """The attachments to overlay networks, by network."""
-        self.listings: dict[str, dict[str, MemorySpan[ServiceRecordChanged]]] = defaultdict(dict)
+        self.listings: dict[str, dict[str, MemorySpan[gossip.ServiceRecordChanged]]] = defaultdict(
+            dict
+        )
         """The service discovery entries, by network and task id."""
 
     def leave_network(self, network: str, t: Instant) -> None:
@@ -157,7 +124,12 @@ def _end_span(held: dict[_Key, MemorySpan[_Record]], key: _Key, t: Instant) -> N
 def is_end_of_raft_member(record: TraceRecord) -> bool:
     """Return True if the record's node has no running Raft member after this record."""
     match record:
-        case ManagerSwitched(action="stop") | ProcessCrashed() | NodeLeft() | NodeFailed():
+        case (
+            nodes.ManagerSwitched(action="stop")
+            | faults.ProcessCrashed()
+            | nodes.NodeLeft()
+            | nodes.NodeFailed()
+        ):
             return True
     return False
 
@@ -240,7 +212,7 @@ class ServiceSeries:
 
     It is never before the creation of the service, and None until either has happened.
     """
-    _specs: list[ServiceSpecChanged] = field(default_factory=list)
+    _specs: list[committed.ServiceSpecChanged] = field(default_factory=list)
     _desired_tasks: dict[str, str] = field(default_factory=dict)
     """For a global service, the newest task of each node on which it is desired."""
     _by_node: Counter[str] = field(default_factory=Counter)
@@ -248,7 +220,7 @@ class ServiceSeries:
     _nodes_before: Mapping[str, int] = field(default_factory=dict)
 
     @property
-    def mode(self) -> ModeName | Literal[""]:
+    def mode(self) -> committed.ModeName | Literal[""]:
         """The service's mode, such as `replicated`; empty while the service doesn't exist."""
         exists = self._specs and self._specs[-1].action != "remove"
         return self._specs[-1].mode if exists else ""
@@ -258,7 +230,7 @@ class ServiceSeries:
         """True if the service has been created, and isn't a job."""
         return bool(self._specs) and not self._specs[-1].mode.endswith("-job")
 
-    def on_spec(self, record: ServiceSpecChanged) -> None:
+    def on_spec(self, record: committed.ServiceSpecChanged) -> None:
         """Follow the creation, an update or the removal of the service."""
         self._specs.append(record)
         if record.action == "remove":
@@ -277,7 +249,9 @@ class ServiceSeries:
         self._specs = [spec for spec in self._specs if spec.index <= index]
         self._add_count(t)
 
-    def on_global_task(self, record: TaskStateChanged, down_nodes: Collection[str]) -> None:
+    def on_global_task(
+        self, record: committed.TaskStateChanged, down_nodes: Collection[str]
+    ) -> None:
         """Follow the nodes on which a global service is desired."""
         node = record.assigned or ""
         is_desired = record.desired in ("ready", "running")
@@ -353,13 +327,13 @@ class RunHistory:
         self.roles: list[RoleSpan] = []
         self.current_roles: dict[str, RoleSpan] = {}
         """The role of each manager whose Raft member is running or paused."""
-        self.outages: dict[str, ProcessCrashed | ProcessPaused] = {}
+        self.outages: dict[str, faults.ProcessCrashed | faults.ProcessPaused] = {}
         """The `process.crash` or `process.pause` of each node that is down or paused."""
         self.secrets: list[MemorySpan[SecretRecord]] = []
         """The intervals in which nodes held a secret or a config for their tasks."""
-        self.attachments: list[MemorySpan[OverlayMembershipChanged]] = []
+        self.attachments: list[MemorySpan[gossip.OverlayMembershipChanged]] = []
         """The intervals in which nodes were attached to an overlay network."""
-        self.listings: list[MemorySpan[ServiceRecordChanged]] = []
+        self.listings: list[MemorySpan[gossip.ServiceRecordChanged]] = []
         """The intervals in which nodes had a task in their service discovery tables."""
         self.without_session: set[str] = set()
         """The nodes whose session with a manager has ended, and that haven't opened a new one."""
@@ -383,50 +357,59 @@ class RunHistory:
         if is_end_of_raft_member(record):
             self._end_role(record)
         match record:
-            case TaskStateChanged():
+            case committed.TaskStateChanged():
                 if (series := self.services[record.service]).mode == "global":
                     series.on_global_task(record, self._down_nodes)
-            case ContainerRecord():
+            case containers.ContainerRecord():
                 self._on_container_record(record)
-            case OverlayMembershipChanged() | ServiceRecordChanged():
+            case gossip.OverlayMembershipChanged() | gossip.ServiceRecordChanged():
                 self._on_overlay_record(record)
-            case FaultBegan():
+            case faults.FaultBegan():
                 fault = FaultSpan(self._latest[node, record.cause], record.t_ns)
                 self.faults.append(fault)
                 self.active_faults[record.id] = fault
                 self._start_impact_after_fault(self.services.values(), record.t_ns)
-            case FaultEnded() if record.id in self.active_faults:
+            case faults.FaultEnded() if record.id in self.active_faults:
                 self.active_faults.pop(record.id).end = record.t_ns
-            case ServiceSpecChanged():
+            case committed.ServiceSpecChanged():
                 series = self.services[record.service]
                 series.on_spec(record)
                 self._start_impact_after_fault([series], record.t_ns)
-            case RaftRoleChanged():
+            case consensus.RaftRoleChanged():
                 self._end_role(record)
                 role = RoleSpan(node, record.role, record.term, record.t_ns)
                 self.roles.append(role)
                 self.current_roles[node] = role
-            case SecretDelivered() | SecretRemoved() | ConfigDelivered() | ConfigRemoved():
+            case (
+                nodes.SecretDelivered()
+                | nodes.SecretRemoved()
+                | nodes.ConfigDelivered()
+                | nodes.ConfigRemoved()
+            ):
                 self._on_secret_record(record)
-            case SessionChanged(to="open"):
+            case nodes.SessionChanged(to="open"):
                 self.without_session.discard(node)
-            case SessionChanged():
+            case nodes.SessionChanged():
                 self.without_session.add(node)
-            case ProcessCrashed():
+            case faults.ProcessCrashed():
                 self._memory[node].lose_all(record.t_ns)
                 self.without_session.add(node)
                 self.outages[node] = record
                 if record.lose == "disk":
                     self.without_swarm.add(node)
-            case NodeLeft():
+            case nodes.NodeLeft():
                 self.without_swarm.add(node)
-            case ProcessPaused():
+            case faults.ProcessPaused():
                 self.outages[node] = record
-            case ProcessBooted() | ProcessRestarted() | ProcessResumed():
+            case faults.ProcessBooted() | faults.ProcessRestarted() | faults.ProcessResumed():
                 self.outages.pop(node, None)
-            case NodeStateChanged() | NodeAvailabilityChanged() | NodeRemoved():
+            case (
+                committed.NodeStateChanged()
+                | committed.NodeAvailabilityChanged()
+                | committed.NodeRemoved()
+            ):
                 self._on_node_record(record)
-            case NewClusterForced():
+            case consensus.NewClusterForced():
                 self._discard_node_objects_after(record.index)
                 for series in self.services.values():
                     series.discard_specs_after(record.index, record.t_ns)
@@ -437,58 +420,62 @@ class RunHistory:
             for series in services:
                 series.start_impact(t)
 
-    def _on_node_record(self, record: NodeObjectRecord) -> None:
+    def _on_node_record(self, record: committed.NodeObjectRecord) -> None:
         name = record.subject
         match record:
-            case NodeRemoved():
+            case committed.NodeRemoved():
                 self._removed_node_objects.add(record.id)
-            case NodeStateChanged(previous=None):
+            case committed.NodeStateChanged(previous=None):
                 self._node_objects.setdefault(name, {})[record.id] = record.index
                 self.without_swarm.discard(name)
         if self.is_about_old_node(record):
             return
         match record:
-            case NodeRemoved() | NodeAvailabilityChanged(to="drain"):
+            case committed.NodeRemoved() | committed.NodeAvailabilityChanged(to="drain"):
                 for series in self.services.values():
                     series.exclude_node(name, record.t_ns)
-            case NodeStateChanged(to="down"):
+            case committed.NodeStateChanged(to="down"):
                 self._down_nodes.add(name)
                 starts = (fault.start for fault in self.active_faults.values())
                 lost_at = max(starts, default=record.t_ns)
                 for container in self.running.values():
                     if container.node == name:
                         container.lost_at = lost_at
-            case NodeStateChanged(to="ready"):
+            case committed.NodeStateChanged(to="ready"):
                 self._down_nodes.discard(name)
 
-    def _on_secret_record(self, record: SecretRecord | SecretRemoved | ConfigRemoved) -> None:
+    def _on_secret_record(
+        self, record: SecretRecord | nodes.SecretRemoved | nodes.ConfigRemoved
+    ) -> None:
         held = self._memory[record.node].secrets
         match record:
-            case SecretDelivered():
+            case nodes.SecretDelivered():
                 _begin_span(held, ("secret", record.secret), record, self.secrets)
-            case ConfigDelivered():
+            case nodes.ConfigDelivered():
                 _begin_span(held, ("config", record.config), record, self.secrets)
-            case SecretRemoved():
+            case nodes.SecretRemoved():
                 _end_span(held, ("secret", record.secret), record.t_ns)
-            case ConfigRemoved():
+            case nodes.ConfigRemoved():
                 _end_span(held, ("config", record.config), record.t_ns)
 
-    def _on_overlay_record(self, record: OverlayMembershipChanged | ServiceRecordChanged) -> None:
+    def _on_overlay_record(
+        self, record: gossip.OverlayMembershipChanged | gossip.ServiceRecordChanged
+    ) -> None:
         memory = self._memory[record.node]
         match record:
-            case OverlayMembershipChanged(action="join"):
+            case gossip.OverlayMembershipChanged(action="join"):
                 _begin_span(memory.attachments, record.network, record, self.attachments)
-            case OverlayMembershipChanged():
+            case gossip.OverlayMembershipChanged():
                 memory.leave_network(record.network, record.t_ns)
-            case ServiceRecordChanged(action="add"):
+            case gossip.ServiceRecordChanged(action="add"):
                 _begin_span(memory.listings[record.network], record.task, record, self.listings)
-            case ServiceRecordChanged():
+            case gossip.ServiceRecordChanged():
                 _end_span(memory.listings[record.network], record.task, record.t_ns)
 
-    def _on_container_record(self, record: ContainerRecord) -> None:
+    def _on_container_record(self, record: containers.ContainerRecord) -> None:
         container = self.running.get(record.task)
         match record:
-            case ContainerChanged(action="start") if container is None:
+            case containers.ContainerChanged(action="start") if container is None:
                 container = self.containers[record.task] = self.running[record.task] = (
                     ContainerSpan(
                         node=record.node,
@@ -500,18 +487,18 @@ class RunHistory:
                     )
                 )
                 self._set_health(container, record, record.healthy is not False)
-            case ContainerChanged(action="die" | "remove") if container:
+            case containers.ContainerChanged(action="die" | "remove") if container:
                 del self.running[record.task]
                 container.end = record.t_ns
                 if container.is_healthy:
                     self.services[container.service].count_container(container, -1, record.t_ns)
                 outage = self.outages.get(record.node)
-                if isinstance(outage, ProcessCrashed) and outage.containers == "die":
+                if isinstance(outage, faults.ProcessCrashed) and outage.containers == "die":
                     container.crash = outage
                     container.lost_at = container.lost_at or record.t_ns
-            case HealthChanged() if container:
+            case containers.HealthChanged() if container:
                 self._set_health(container, record, record.healthy)
-            case ListeningChanged() if container:
+            case containers.ListeningChanged() if container:
                 container.is_listening = record.listening
                 container.changed_at = record.t_ns
 
@@ -567,7 +554,7 @@ class RunHistory:
         A machine that joins the swarm again gets a new node object with the same name, and its old
         one remains until `docker node rm`.
         """
-        if not isinstance(record, NodeObjectRecord):
+        if not isinstance(record, committed.NodeObjectRecord):
             return False
         return record.id in list(self._node_objects.get(record.subject, ()))[:-1]
 

@@ -5,14 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
 
-from simswarm.swarm.base.trace.faults import (
-    LinkChanged,
-    NetworkHealed,
-    NetworkPartitioned,
-    RoutesChanged,
-)
+from simswarm.swarm.base.trace import faults
 
-LinkRecord: TypeAlias = NetworkPartitioned | LinkChanged | NetworkHealed | RoutesChanged
+LinkRecord: TypeAlias = (
+    faults.NetworkPartitioned | faults.LinkChanged | faults.NetworkHealed | faults.RoutesChanged
+)
 """The records that change which links are faulty."""
 MILLION = 1_000_000
 """A probability of 100 %, in parts per million."""
@@ -39,14 +36,14 @@ class FaultyLinks:
     def on_record(self, record: LinkRecord) -> None:
         """Add or remove the faults that a record describes."""
         match record:
-            case RoutesChanged():
+            case faults.RoutesChanged():
                 self._no_route = _LinkFault(_CUT, "", _map_nodes_to_other_groups(record.groups))
-            case NetworkHealed():
+            case faults.NetworkHealed():
                 self._remove_healed_faults(record)
-            case NetworkPartitioned():
+            case faults.NetworkPartitioned():
                 peers = _map_nodes_to_other_groups(record.groups)
                 self._add_fault(record, _CUT, peers, is_blocked=True)
-            case LinkChanged():
+            case faults.LinkChanged():
                 sources, targets = frozenset(record.sources), frozenset(record.targets)
                 peers = dict.fromkeys(sources, targets)
                 if not record.oneway:
@@ -57,7 +54,7 @@ class FaultyLinks:
 
     def _add_fault(
         self,
-        record: NetworkPartitioned | LinkChanged,
+        record: faults.NetworkPartitioned | faults.LinkChanged,
         effect: str,
         peers: dict[str, frozenset[str]],
         *,
@@ -141,7 +138,7 @@ class FaultyLinks:
             if fault.effect == _CUT and not fault.scope and fault.peers
         ]
 
-    def _remove_healed_faults(self, record: NetworkHealed) -> None:
+    def _remove_healed_faults(self, record: faults.NetworkHealed) -> None:
         if record.fault is not None:
             self._faults.pop(record.fault, None)
             return
@@ -157,7 +154,7 @@ class FaultyLinks:
                     fault.peers[name] = others - healed
 
 
-def describe_affected_traffic(record: NetworkPartitioned | LinkChanged) -> str:
+def describe_affected_traffic(record: faults.NetworkPartitioned | faults.LinkChanged) -> str:
     """Return a suffix naming the traffic that a network fault affects, or "" for all traffic."""
     return f" for {' and '.join(record.only)} traffic" if record.only else ""
 

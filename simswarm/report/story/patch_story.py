@@ -6,18 +6,10 @@ still reported by the rest of the story.
 
 from __future__ import annotations
 
-from simswarm.swarm.base.trace.committed import (
-    AvailabilityName,
-    NodeAvailabilityChanged,
-    NodeStateChanged,
-)
-from simswarm.swarm.base.trace.consensus import RaftRoleChanged
-from simswarm.swarm.base.trace.faults import PowerSwitched, ProcessCrashed, ProcessRestarted
-from simswarm.swarm.base.trace.gossip import MemberStateChanged
+from simswarm.swarm.base.trace import committed, consensus, faults, gossip, scenario
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.base.trace.scenario import PatchAdvanced
 
-_AVAILABILITY: dict[AvailabilityName, str] = {
+_AVAILABILITY: dict[committed.AvailabilityName, str] = {
     "active": "accepts tasks again",
     "pause": "is paused again",
     "drain": "stays drained",
@@ -31,7 +23,7 @@ class PatchNarrator:
         self.nodes: set[str] = set()
         self._shutting_down: set[str] = set()
 
-    def describe_step(self, record: PatchAdvanced) -> str:
+    def describe_step(self, record: scenario.PatchAdvanced) -> str:
         """Return the sentence for a `patch.step` record, or an empty string if it needs none."""
         node = record.node
         match record.step:
@@ -57,14 +49,18 @@ class PatchNarrator:
     def is_redundant(self, record: TraceRecord) -> bool:
         """Return True if a record is a routine effect of patching that needs no line of its own."""
         match record:
-            case ProcessCrashed(reason="shutdown"):
+            case faults.ProcessCrashed(reason="shutdown"):
                 return record.node in self.nodes
-            case RaftRoleChanged(role="leader"):
+            case consensus.RaftRoleChanged(role="leader"):
                 return False
-            case PowerSwitched(on=True) | ProcessRestarted() | RaftRoleChanged():
+            case (
+                faults.PowerSwitched(on=True)
+                | faults.ProcessRestarted()
+                | consensus.RaftRoleChanged()
+            ):
                 return record.node in self._shutting_down
-            case NodeStateChanged():
+            case committed.NodeStateChanged():
                 return record.subject in self._shutting_down
-            case NodeAvailabilityChanged() | MemberStateChanged():
+            case committed.NodeAvailabilityChanged() | gossip.MemberStateChanged():
                 return record.subject in self.nodes
         return False

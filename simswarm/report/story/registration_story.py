@@ -4,24 +4,7 @@ from __future__ import annotations
 
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.facts.links import FaultyLinks
-from simswarm.swarm.base.trace.committed import NodeStateChanged
-from simswarm.swarm.base.trace.consensus import RaftRoleChanged
-from simswarm.swarm.base.trace.faults import (
-    LinkChanged,
-    NetworkHealed,
-    NetworkPartitioned,
-    ProcessCrashed,
-    ProcessPaused,
-    RoutesChanged,
-)
-from simswarm.swarm.base.trace.nodes import (
-    CertificateExpired,
-    NodeFailed,
-    NodeLeft,
-    NodeLocked,
-    NodeStopping,
-    SessionChanged,
-)
+from simswarm.swarm.base.trace import committed, consensus, faults, nodes
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.manager.dispatcher.dispatcher import UNKNOWN_HEARTBEAT_FAILURE
 
@@ -42,30 +25,40 @@ class RegistrationNarrator:
     def on_record(self, record: TraceRecord) -> None:
         """Process a record, which the history must have processed already."""
         match record:
-            case RaftRoleChanged(role="leader"):
+            case consensus.RaftRoleChanged(role="leader"):
                 self._leader = record.node
                 self._hindered.clear()
-            case SessionChanged(to="open"):
+            case nodes.SessionChanged(to="open"):
                 self._excluded.discard(record.node)
                 return
-            case NodeStopping():
+            case nodes.NodeStopping():
                 self._stopping.add(record.node)
-            case ProcessCrashed(lose="disk"):
+            case faults.ProcessCrashed(lose="disk"):
                 self._stopping.discard(record.node)
                 self._excluded.add(record.node)
-            case ProcessCrashed() | ProcessPaused():
+            case faults.ProcessCrashed() | faults.ProcessPaused():
                 self._stopping.discard(record.node)
-            case NodeLeft() | NodeFailed() | NodeLocked() | CertificateExpired():
+            case (
+                nodes.NodeLeft()
+                | nodes.NodeFailed()
+                | nodes.NodeLocked()
+                | nodes.CertificateExpired()
+            ):
                 # The node can't register, although its dockerd runs.
                 self._excluded.add(record.node)
-            case NetworkPartitioned() | LinkChanged() | NetworkHealed() | RoutesChanged():
+            case (
+                faults.NetworkPartitioned()
+                | faults.LinkChanged()
+                | faults.NetworkHealed()
+                | faults.RoutesChanged()
+            ):
                 self._links.on_record(record)
             case _:
                 return
         faulty_peers = self._links.find_faulty_peers(self._leader)
         self._hindered.update(self._history.outages, self._stopping, self._excluded, faulty_peers)
 
-    def explain_down(self, record: NodeStateChanged) -> str | None:
+    def explain_down(self, record: committed.NodeStateChanged) -> str | None:
         """Explain the `node.state` record of a node that is down, if it was only late."""
         node = record.subject
         if (

@@ -11,19 +11,8 @@ from simswarm.docker.units import truncate_with_ellipsis
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.task_path.path import PathStep, TaskPath
 from simswarm.swarm.base.time import MICROSECOND, SECOND, Instant
-from simswarm.swarm.base.trace.committed import (
-    NodeAvailabilityChanged,
-    NodeRemoved,
-    NodeStateChanged,
-    NodeStateName,
-    ServiceSpecChanged,
-    UpdateStateChanged,
-    UpdateStateName,
-)
-from simswarm.swarm.base.trace.consensus import NewClusterForced
-from simswarm.swarm.base.trace.faults import ProcessPaused
+from simswarm.swarm.base.trace import committed, consensus, faults, scenario
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.base.trace.scenario import CallEnded
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
 
@@ -34,21 +23,21 @@ _SERVICE_WRITE = re.compile(
 _MAX_REQUEST_LENGTH = 120
 
 _Change: TypeAlias = (
-    ServiceSpecChanged
-    | UpdateStateChanged
-    | NodeStateChanged
-    | NodeRemoved
-    | NodeAvailabilityChanged
+    committed.ServiceSpecChanged
+    | committed.UpdateStateChanged
+    | committed.NodeStateChanged
+    | committed.NodeRemoved
+    | committed.NodeAvailabilityChanged
 )
-_NodeState: TypeAlias = NodeStateName | Literal["removed"]
+_NodeState: TypeAlias = committed.NodeStateName | Literal["removed"]
 
 
 @dataclass
 class SpecChange:
     """A stored version of a service's spec, and the request that caused it."""
 
-    record: ServiceSpecChanged
-    calls: list[CallEnded] = field(default_factory=list)
+    record: committed.ServiceSpecChanged
+    calls: list[scenario.CallEnded] = field(default_factory=list)
     """The calls that may have caused the change. A call is recorded only when it has ended."""
     is_call_certain: bool = False
     is_automatic_rollback: bool = False
@@ -94,7 +83,7 @@ class SwarmContext:
         self._changes: list[SpecChange] = []
         self._committed: list[_Change] = []
         """The changes of services and nodes, kept because a forced new cluster may lose some."""
-        self._updates: dict[str, UpdateStateName | None] = {}
+        self._updates: dict[str, committed.UpdateStateName | None] = {}
         self._joined_at: dict[str, Instant] = {}
         """The time at which each machine's current node object was created."""
         self._node_states: dict[str, _NodeState] = {}
@@ -106,16 +95,16 @@ class SwarmContext:
         """Update the state with the next record of the trace."""
         self.history.on_record(record)
         if self.history.is_about_old_node(record):
-            if isinstance(record, NodeStateChanged):
+            if isinstance(record, committed.NodeStateChanged):
                 self._old_node_states[record.subject] = record.to
-            elif isinstance(record, NodeRemoved):
+            elif isinstance(record, committed.NodeRemoved):
                 self._old_node_states[record.subject] = "removed"
         elif isinstance(record, _Change):
             self._committed.append(record)
             self._on_committed_change(record)
-        elif isinstance(record, NewClusterForced):
+        elif isinstance(record, consensus.NewClusterForced):
             self._discard_changes_after(record.index)
-        elif isinstance(record, CallEnded) and _SERVICE_WRITE.search(record.method):
+        elif isinstance(record, scenario.CallEnded) and _SERVICE_WRITE.search(record.method):
             self._on_call(record)
 
     def _discard_changes_after(self, index: int) -> None:
@@ -139,28 +128,28 @@ class SwarmContext:
 
     def _on_committed_change(self, record: _Change) -> None:
         match record:
-            case ServiceSpecChanged(action="remove"):
+            case committed.ServiceSpecChanged(action="remove"):
                 self.specs.pop(record.service, None)
                 self._updates.pop(record.service, None)
-            case ServiceSpecChanged():
+            case committed.ServiceSpecChanged():
                 self.specs[record.service] = change = SpecChange(record)
                 self._changes.append(change)
-            case UpdateStateChanged():
+            case committed.UpdateStateChanged():
                 self._on_update_state(record)
-            case NodeStateChanged():
+            case committed.NodeStateChanged():
                 subject = record.subject
                 if record.previous is None:
                     self._joined_at[subject] = record.t_ns
                     self._old_node_states[subject] = self._node_states.get(subject, "unknown")
                 self._node_states[subject] = record.to
-            case NodeRemoved():
+            case committed.NodeRemoved():
                 self._node_states[record.subject] = "removed"
-            case NodeAvailabilityChanged(to="drain"):
+            case committed.NodeAvailabilityChanged(to="drain"):
                 self._drained.add(record.subject)
-            case NodeAvailabilityChanged():
+            case committed.NodeAvailabilityChanged():
                 self._drained.discard(record.subject)
 
-    def _on_update_state(self, record: UpdateStateChanged) -> None:
+    def _on_update_state(self, record: committed.UpdateStateChanged) -> None:
         service = record.service
         self._updates[service] = record.to
         change = self.specs.get(service)
@@ -168,7 +157,7 @@ class SwarmContext:
             is_requested = "manually" in record.message
             change.is_automatic_rollback = record.to == "rollback_started" and not is_requested
 
-    def _on_call(self, call: CallEnded) -> None:
+    def _on_call(self, call: scenario.CallEnded) -> None:
         """Attribute the spec changes during a call to that call.
 
         Calls can overlap. A call that names a service caused that service's change. Any other call
@@ -207,7 +196,7 @@ class SwarmContext:
         outage = self.history.outages.get(node)
         if outage is None:
             return None
-        is_paused = isinstance(outage, ProcessPaused)
+        is_paused = isinstance(outage, faults.ProcessPaused)
         return f"{node} is paused" if is_paused else f"Docker isn't running on {node}"
 
     def describe_missing_session(self, node: str) -> str | None:

@@ -26,40 +26,8 @@ from simswarm.report.task_path.path import (
 )
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace.committed import (
-    AddressesAllocated,
-    ServiceSpecChanged,
-    TaskMessageChanged,
-    TaskRecord,
-    TaskRemoved,
-    TaskStateChanged,
-    TaskStateName,
-)
-from simswarm.swarm.base.trace.consensus import NewClusterForced, RaftRoleChanged
-from simswarm.swarm.base.trace.containers import (
-    ContainerChanged,
-    ContainerOutOfMemory,
-    ContainerRecord,
-    HealthChanged,
-)
-from simswarm.swarm.base.trace.faults import (
-    ProcessCrashed,
-    ProcessPaused,
-    ProcessRestarted,
-    ProcessResumed,
-)
-from simswarm.swarm.base.trace.nodes import (
-    ManagerSwitched,
-    NodeChosen,
-    PullRequested,
-    SessionChanged,
-    TaskAwaitsVolumes,
-    TasksAccepted,
-    TasksDispatched,
-    TaskUnbound,
-)
+from simswarm.swarm.base.trace import committed, consensus, containers, faults, nodes, traffic
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.base.trace.traffic import HealthCheckStarved
 from simswarm.swarm.base.words import plural
 from simswarm.swarm.model.image_names import shorten_digest
 
@@ -81,8 +49,8 @@ class _Undo(NamedTuple):
     log_index: int
     path: TaskPath
     is_creation: bool
-    state: TaskStateName
-    desired: TaskStateName
+    state: committed.TaskStateName
+    desired: committed.TaskStateName
     node: str
     reached: int
 
@@ -99,7 +67,7 @@ class TaskPaths:
         """The task that was last marked for shutdown in each slot, with the Raft index."""
         self._addresses: dict[str, Sequence[str]] = {}
         """The allocated addresses of the tasks that are about to become pending."""
-        self._choices: dict[str, NodeChosen] = {}
+        self._choices: dict[str, nodes.NodeChosen] = {}
         """The scheduler's choices that aren't committed yet."""
         self._obstacles: dict[str, tuple[Component, str]] = {}
         """The recorded reason why a task is waiting, and the component to which it applies."""
@@ -146,31 +114,33 @@ class TaskPaths:
         """Extend the paths with the next record of the trace."""
         self._context.on_record(record)
         match record:
-            case TaskStateChanged() if record.task not in self.paths:
+            case committed.TaskStateChanged() if record.task not in self.paths:
                 self._create_path(record)
                 self._save_state(record, is_creation=True)
-            case TaskStateChanged() | TaskRemoved() if record.task in self.paths:
+            case committed.TaskStateChanged() | committed.TaskRemoved() if (
+                record.task in self.paths
+            ):
                 self._save_state(record, is_creation=False)
-            case AddressesAllocated():
+            case committed.AddressesAllocated():
                 self._addresses[record.task] = record.addresses
-            case NewClusterForced():
+            case consensus.NewClusterForced():
                 self._discard_changes_after(record)
-            case ServiceSpecChanged(action="update"):
+            case committed.ServiceSpecChanged(action="update"):
                 for path in list(self._waiting.values()):
                     if path.service == record.service and not path.node:
                         self._outdated.add(path.id)
                         self._update_progress(path, record.t_ns)
             case (
-                RaftRoleChanged()
-                | ManagerSwitched()
-                | ProcessCrashed()
-                | ProcessPaused()
-                | ProcessResumed()
+                consensus.RaftRoleChanged()
+                | nodes.ManagerSwitched()
+                | faults.ProcessCrashed()
+                | faults.ProcessPaused()
+                | faults.ProcessResumed()
             ):
                 # The swarm may have gained or lost its leader.
                 for path in list(self._waiting.values()):
                     self._update_progress(path, record.t_ns)
-            case ProcessRestarted() | SessionChanged():
+            case faults.ProcessRestarted() | nodes.SessionChanged():
                 for path in list(self._waiting.values()):
                     if path.node == record.node:
                         self._update_progress(path, record.t_ns)
@@ -178,7 +148,9 @@ class TaskPaths:
             if task_id in self.paths:
                 self._on_task_record(self.paths[task_id], record)
 
-    def _save_state(self, change: TaskStateChanged | TaskRemoved, *, is_creation: bool) -> None:
+    def _save_state(
+        self, change: committed.TaskStateChanged | committed.TaskRemoved, *, is_creation: bool
+    ) -> None:
         path = self.paths[change.task]
         self._undo.append(
             _Undo(
@@ -186,7 +158,7 @@ class TaskPaths:
             )
         )
 
-    def _discard_changes_after(self, forced: NewClusterForced) -> None:
+    def _discard_changes_after(self, forced: consensus.NewClusterForced) -> None:
         """Return each task to the state that the manager of a forced new cluster knows."""
         oldest: dict[str, _Undo] = {}
         while self._undo and self._undo[-1].log_index > forced.index:
@@ -216,41 +188,41 @@ class TaskPaths:
 
     def _on_task_record(self, path: TaskPath, record: TraceRecord) -> None:
         match record:
-            case TaskStateChanged():
+            case committed.TaskStateChanged():
                 self._on_state(path, record)
-            case TaskMessageChanged() if path.state == "pending" and record.error:
+            case committed.TaskMessageChanged() if path.state == "pending" and record.error:
                 self._obstacles[path.id] = "scheduler", record.error
                 self._unschedulable_since.setdefault(path.id, record.t_ns)
-            case TaskRemoved():
+            case committed.TaskRemoved():
                 path.is_deleted = True
                 _add_remark(path, record, "orchestrator", "the task reaper deleted the task")
-            case NodeChosen():
+            case nodes.NodeChosen():
                 self._choices[path.id] = record
-            case TasksDispatched():
+            case nodes.TasksDispatched():
                 again = " again" if path.reached > COMPONENTS.index("dispatcher") else ""
                 _advance(path, record, "dispatcher", f"sent the task to {path.node}{again}")
-            case TasksAccepted():
+            case nodes.TasksAccepted():
                 _advance(path, record, "worker", "accepted the task and saved it to its database")
-            case PullRequested():
+            case nodes.PullRequested():
                 text = f"began to pull the image {shorten_digest(record.image)}"
                 # An update of the task interrupts the wait for the pull, which is then repeated.
                 if all(step.text != text for step in path.steps):
                     _advance(path, record, "executor", text)
                 self._obstacles[path.id] = "executor", "the image is being pulled"
-            case TaskAwaitsVolumes() if record.volumes:
+            case nodes.TaskAwaitsVolumes() if record.volumes:
                 self._obstacles[path.id] = "executor", f"waits for volume {record.volumes}"
-            case TaskAwaitsVolumes():
+            case nodes.TaskAwaitsVolumes():
                 self._obstacles.pop(path.id, None)
-            case TaskUnbound():
+            case nodes.TaskUnbound():
                 _advance(path, record, "executor", _UNBOUND, has_failed=True)
-            case ContainerChanged():
+            case containers.ContainerChanged():
                 self._on_container(path, record)
-            case HealthCheckStarved():
+            case traffic.HealthCheckStarved():
                 _add_remark(path, record, "executor", describe_overload(record))
-            case ContainerOutOfMemory():
+            case containers.ContainerOutOfMemory():
                 path.oom_kill = describe_oom_kill(record)
                 _advance(path, record, "executor", path.oom_kill, has_failed=True)
-            case HealthChanged():
+            case containers.HealthChanged():
                 self._obstacles.pop(path.id, None)
                 text = f"the container became {'healthy' if record.healthy else 'unhealthy'}"
                 _advance(path, record, "executor", text, has_failed=not record.healthy)
@@ -258,7 +230,7 @@ class TaskPaths:
                 return
         self._update_progress(path, record.t_ns)
 
-    def _create_path(self, record: TaskStateChanged) -> None:
+    def _create_path(self, record: committed.TaskStateChanged) -> None:
         path = TaskPath(
             id=record.task,
             service=record.service,
@@ -295,7 +267,7 @@ class TaskPaths:
             return None
         return old
 
-    def _on_state(self, path: TaskPath, record: TaskStateChanged) -> None:
+    def _on_state(self, path: TaskPath, record: committed.TaskStateChanged) -> None:
         was_preassigned = bool(path.node) and record.previous is not None
         previous = path.state
         path.state = record.to
@@ -316,7 +288,7 @@ class TaskPaths:
             _add_remark(path, record, "orchestrator", text)
 
     def _on_scheduled(
-        self, path: TaskPath, record: TaskStateChanged, *, was_preassigned: bool
+        self, path: TaskPath, record: committed.TaskStateChanged, *, was_preassigned: bool
     ) -> None:
         choice = self._choices.pop(path.id, None)
         since = self._unschedulable_since.pop(path.id, None)
@@ -334,7 +306,7 @@ class TaskPaths:
             text += f"; the task had waited {format_span(record.t_ns - since)}: {obstacle}"
         _advance(path, record, "scheduler", text)
 
-    def _on_container(self, path: TaskPath, record: ContainerChanged) -> None:
+    def _on_container(self, path: TaskPath, record: containers.ContainerChanged) -> None:
         self._obstacles.pop(path.id, None)
         container = self._context.history.containers.get(path.id)
         match record.action:
@@ -399,15 +371,15 @@ def _list_task_ids(record: TraceRecord) -> tuple[str, ...]:
     """Return the tasks whose paths a record may extend."""
     match record:
         case (
-            TaskRecord()
-            | ContainerRecord()
-            | NodeChosen()
-            | PullRequested()
-            | TaskAwaitsVolumes()
-            | TaskUnbound()
+            committed.TaskRecord()
+            | containers.ContainerRecord()
+            | nodes.NodeChosen()
+            | nodes.PullRequested()
+            | nodes.TaskAwaitsVolumes()
+            | nodes.TaskUnbound()
         ):
             return (record.task,)
-        case TasksDispatched() | TasksAccepted():
+        case nodes.TasksDispatched() | nodes.TasksAccepted():
             return record.tasks
     return ()
 
@@ -430,7 +402,7 @@ def _add_remark(path: TaskPath, record: TraceRecord, component: Component, text:
     path.steps.append(PathStep(record.t_ns, component, "done", record.node, text))
 
 
-def _add_outcome(path: TaskPath, record: TaskStateChanged) -> None:
+def _add_outcome(path: TaskPath, record: committed.TaskStateChanged) -> None:
     """Add the step in which a task became running or ended, for the component that decided it."""
     error = f": {record.error}" if record.error else ""
     status: Status = "failed" if path.state in ("failed", "rejected", "orphaned") else "done"
@@ -458,7 +430,7 @@ def _format_reason(reason: str | None) -> str:
     return "" if reason is None else f", because {reason}"
 
 
-def _describe_demand(spec: ServiceSpecChanged) -> str:
+def _describe_demand(spec: committed.ServiceSpecChanged) -> str:
     match spec.mode:
         case "replicated":
             return f"the service needs {plural(spec.replicas or 0, 'replica')}"

@@ -17,6 +17,7 @@ from simswarm.report.facts.links import FaultyLinks, LinkRecord
 from simswarm.report.sentences import describe_disk_problems
 from simswarm.report.viewer.node_data import NodeData, StoredData
 from simswarm.swarm.base.time import MILLISECOND, Instant
+from simswarm.swarm.base.trace import consensus, containers, faults, nodes, scenario
 from simswarm.swarm.base.trace.committed import (
     CommittedRecord,
     NodeAvailabilityChanged,
@@ -31,34 +32,7 @@ from simswarm.swarm.base.trace.committed import (
     TaskStateName,
     UpdateStateChanged,
 )
-from simswarm.swarm.base.trace.consensus import NewClusterForced, RaftRoleChanged
-from simswarm.swarm.base.trace.containers import (
-    ContainerChanged,
-    ContainerRecord,
-    HealthChanged,
-    MemoryUsageChanged,
-)
-from simswarm.swarm.base.trace.faults import (
-    DiskChanged,
-    Lose,
-    PowerSwitched,
-    ProcessBooted,
-    ProcessCrashed,
-    ProcessPaused,
-    ProcessRestarted,
-    ProcessResumed,
-)
-from simswarm.swarm.base.trace.nodes import (
-    CertificateExpired,
-    ManagerSwitched,
-    NodeFailed,
-    NodeLeft,
-    NodeLocked,
-    SessionChanged,
-    TaskAwaitsVolumes,
-)
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.base.trace.scenario import PatchAdvanced
 
 Status = Literal["waiting", "starting", "running", "stopping", "gone", "abandoned"]
 """The displayed status of a task.
@@ -195,7 +169,7 @@ class Tracks:
             case ServiceSpecChanged() | UpdateStateChanged():
                 self._committed["service", record.service].append(record)
                 self._update_service(record.service)
-            case NewClusterForced():
+            case consensus.NewClusterForced():
                 self._discard_changes_after(record.index)
 
     def _discard_changes_after(self, index: int) -> None:
@@ -211,9 +185,11 @@ class Tracks:
 
     def _on_task(self, record: TraceRecord) -> None:
         match record:
-            case ContainerChanged() | HealthChanged() if record.task in self.history.containers:
+            case containers.ContainerChanged() | containers.HealthChanged() if (
+                record.task in self.history.containers
+            ):
                 pass
-            case TaskAwaitsVolumes():
+            case nodes.TaskAwaitsVolumes():
                 wait = f"waits for volume {record.volumes}" if record.volumes else ""
                 self._volume_waits[record.task] = wait
             case _:
@@ -224,38 +200,38 @@ class Tracks:
     def _on_machine_record(self, record: TraceRecord) -> None:
         node = record.node
         match record:
-            case ProcessBooted() | ProcessRestarted():
+            case faults.ProcessBooted() | faults.ProcessRestarted():
                 self._update_node(node, outage="", remark="")
-                if isinstance(record, ProcessBooted) and self._links.has_faults:
+                if isinstance(record, faults.ProcessBooted) and self._links.has_faults:
                     self._update_links()
-            case PowerSwitched():
+            case faults.PowerSwitched():
                 self._update_node(node, outage="booting" if record.on else "no power")
-            case ProcessPaused():
+            case faults.ProcessPaused():
                 self._update_node(node, outage="frozen")
-            case ProcessResumed():
+            case faults.ProcessResumed():
                 self._update_node(node, outage="")
-            case ProcessCrashed():
+            case faults.ProcessCrashed():
                 self._update_node(node, outage=_describe_outage(record), remark=record.reason)
-            case PatchAdvanced(step="off"):
+            case scenario.PatchAdvanced(step="off"):
                 self._update_node(node, outage="no power", remark="is being patched")
-            case RaftRoleChanged():
+            case consensus.RaftRoleChanged():
                 self._update_node(node, term=record.term, remark="")
-            case ManagerSwitched(action="stop"):
+            case nodes.ManagerSwitched(action="stop"):
                 self._update_node(node)
-            case NodeLeft():
+            case nodes.NodeLeft():
                 self._update_node(node, remark="has left the swarm")
-            case NodeLocked():
+            case nodes.NodeLocked():
                 self._update_node(node, remark="needs the unlock key")
-            case NodeFailed():
+            case nodes.NodeFailed():
                 self._update_node(node, remark="can't start: damaged disk")
-            case CertificateExpired():
+            case nodes.CertificateExpired():
                 self._update_node(node, remark=f"certificate {record.action}")
-            case SessionChanged(to="open"):
+            case nodes.SessionChanged(to="open"):
                 self._update_node(node, remark="")
-            case DiskChanged():
+            case faults.DiskChanged():
                 problems = describe_disk_problems(record)
                 self._update_node(node, disk=f"disk {problems}" if problems else "")
-            case MemoryUsageChanged():
+            case containers.MemoryUsageChanged():
                 since = record.t_ns // MILLISECOND if record.growth else 0
                 memory = MemoryView(record.used, record.total, record.growth, since)
                 self._update_node(node, memory=memory)
@@ -270,8 +246,14 @@ class Tracks:
             cuts = self._links.count_cuts(name)
             self._update_node(name, links=links, side=sides.get(name, 0), cuts=cuts)
 
-    def _record_task_name(self, record: TaskRecord | ContainerRecord | TaskAwaitsVolumes) -> None:
-        image = record.image if isinstance(record, (TaskStateChanged, ContainerRecord)) else ""
+    def _record_task_name(
+        self, record: TaskRecord | containers.ContainerRecord | nodes.TaskAwaitsVolumes
+    ) -> None:
+        image = (
+            record.image
+            if isinstance(record, (TaskStateChanged, containers.ContainerRecord))
+            else ""
+        )
         self.task_names.setdefault(record.task, TaskName(record.service, record.slot, image))
 
     def _update_node(self, name: str, **changes: Any) -> None:
@@ -357,8 +339,8 @@ def _find_last_change(changes: Sequence[CommittedRecord], cls: type[_Change]) ->
     return None
 
 
-def _describe_outage(crash: ProcessCrashed) -> str:
+def _describe_outage(crash: faults.ProcessCrashed) -> str:
     if crash.containers != "die":
         return "dockerd is killed"
-    outages: dict[Lose, str] = {"unsynced": "no power", "disk": "no power, disk lost"}
+    outages: dict[faults.Lose, str] = {"unsynced": "no power", "disk": "no power, disk lost"}
     return outages.get(crash.lose, "Docker is down")

@@ -16,13 +16,7 @@ from enum import Enum
 from simswarm.docker.units import strip_image_digest
 from simswarm.runner.state.committed import CommittedState
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace.consensus import (
-    ChangeAction,
-    ChangeLost,
-    NewClusterForced,
-    StoreRestored,
-)
-from simswarm.swarm.base.trace.faults import BackupRestored
+from simswarm.swarm.base.trace import consensus, faults
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.objects import Cluster, Node, StoredObject, Task
@@ -73,9 +67,9 @@ class LostChanges:
 
     def on_record(self, record: TraceRecord) -> None:
         """Report the losses when a restored log takes over. The undo must have happened."""
-        if isinstance(record, BackupRestored):
+        if isinstance(record, faults.BackupRestored):
             self._taken[record.node] = record.taken
-        elif isinstance(record, NewClusterForced) and record.node in self._taken:
+        elif isinstance(record, consensus.NewClusterForced) and record.node in self._taken:
             self._report_time(record.node, self._taken.pop(record.node))
             for id, newest in reversed(self._newest.items()):
                 self._report_object(record.node, newest, self._restored[id])
@@ -95,7 +89,7 @@ class LostChanges:
         time = taken if self._first_lost_at is None else min(taken, self._first_lost_at + offset)
         if self._commit_times:
             time = max(time, self._commit_times[-1] + offset)
-        self._world.observe(manager, StoreRestored(time=time, taken=taken))
+        self._world.observe(manager, consensus.StoreRestored(time=time, taken=taken))
 
     def _report_object(
         self, manager: str, newest: StoredObject | None, restored: StoredObject | None
@@ -106,7 +100,7 @@ class LostChanges:
         if item is None or isinstance(item, Task):
             return
         settings = tuple(_list_lost_settings(newest, restored)) if newest and restored else ()
-        action: ChangeAction = (
+        action: consensus.ChangeAction = (
             "create" if restored is None else "remove" if newest is None else "update"
         )
         name = item.name if isinstance(item, Node) else item.spec.name
@@ -115,7 +109,8 @@ class LostChanges:
         if settings or action != "update":
             kind = type(item).__name__.lower()
             self._world.observe(
-                manager, ChangeLost(type=kind, subject=name, action=action, settings=settings)
+                manager,
+                consensus.ChangeLost(type=kind, subject=name, action=action, settings=settings),
             )
 
 

@@ -32,14 +32,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.entropy import combine_ids
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, SimswarmError
 from simswarm.swarm.base.time import Duration
-from simswarm.swarm.base.trace.nodes import (
-    ConfigDelivered,
-    ConfigRemoved,
-    SecretDelivered,
-    SecretRemoved,
-    TaskAwaitsVolumes,
-    VolumeOperation,
-)
+from simswarm.swarm.base.trace import nodes
 from simswarm.swarm.base.values import labels
 from simswarm.swarm.base.volume_queue import PluginResult, VolumeQueue
 from simswarm.swarm.model.defaults import STOP_GRACE
@@ -170,10 +163,10 @@ class NodeDependencies:
         digest = fingerprint(item.spec.data)
         name = item.spec.name
         if isinstance(item, Secret):
-            secret_record = SecretDelivered if is_delivered else SecretRemoved
+            secret_record = nodes.SecretDelivered if is_delivered else nodes.SecretRemoved
             self._out.observe(secret_record(secret=name, service=service, sha256=digest))
         else:
-            config_record = ConfigDelivered if is_delivered else ConfigRemoved
+            config_record = nodes.ConfigDelivered if is_delivered else nodes.ConfigRemoved
             self._out.observe(config_record(config=name, service=service, sha256=digest))
 
 
@@ -353,7 +346,7 @@ class NodeVolumes:
         if ",".join(missing) != self._missing_by_task.get(task.id, ""):
             self._missing_by_task[task.id] = ",".join(missing)
             self._out.observe(
-                TaskAwaitsVolumes(
+                nodes.TaskAwaitsVolumes(
                     task=task.id,
                     service=task.service_name,
                     slot=task.slot,
@@ -379,7 +372,9 @@ class NodeVolumes:
         assignment = self._assignments.get(id)
         if assignment is None:
             return ()
-        operation: VolumeOperation = "mount" if isinstance(assignment, AssignVolume) else "unmount"
+        operation: nodes.VolumeOperation = (
+            "mount" if isinstance(assignment, AssignVolume) else "unmount"
+        )
         return (CallVolumePlugin(assignment.plugin, operation, assignment.volume),)
 
     def on_results(self, id: str, results: tuple[PluginResult, ...]) -> None:

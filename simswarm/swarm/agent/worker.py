@@ -47,12 +47,7 @@ from simswarm.swarm.base.engine import (
     RemoveContainer,
 )
 from simswarm.swarm.base.time import Duration
-from simswarm.swarm.base.trace.nodes import (
-    PullRequested,
-    TasksAccepted,
-    TasksNotStored,
-    TaskUnbound,
-)
+from simswarm.swarm.base.trace import nodes
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.defaults import TASK_RETRY_DELAY
 from simswarm.swarm.model.objects import (
@@ -145,7 +140,7 @@ class Worker:
         tasks = self._database.on_disk_full(token)
         self._reporter.on_write_failed(token)
         if tasks:
-            self._out.observe(TasksNotStored(tasks=tuple(task.id for task in tasks)))
+            self._out.observe(nodes.TasksNotStored(tasks=tuple(task.id for task in tasks)))
         for task in tasks:
             self._reporter.forget(task.id)
             if task.status.state < TaskState.ACCEPTED:
@@ -166,7 +161,7 @@ class Worker:
             if task.status.state is TaskState.ASSIGNED and task.id not in self._database.tasks
         )
         if new_tasks:
-            self._out.observe(TasksAccepted(tasks=new_tasks))
+            self._out.observe(nodes.TasksAccepted(tasks=new_tasks))
         for task in assigned:
             self._add_or_update_task(task)
         if message.kind is AssignmentsKind.COMPLETE:
@@ -260,7 +255,7 @@ class Worker:
     def run(self, manager: TaskManager, command: EngineCommand) -> int:
         """Run an engine command for a task manager."""
         if isinstance(command, PullImage):
-            self._out.observe(PullRequested(task=manager.task.id, image=command.image))
+            self._out.observe(nodes.PullRequested(task=manager.task.id, image=command.image))
         id = self._out.run_engine(command, TASK_OWNER)
         self._commands[id] = manager
         return id
@@ -276,7 +271,9 @@ class Worker:
         return self.volumes.are_mounted(task)
 
     def on_running_without_service_binding(self, task: Task) -> None:
-        self._out.observe(TaskUnbound(task=task.id, service=task.service_name, slot=task.slot))
+        self._out.observe(
+            nodes.TaskUnbound(task=task.id, service=task.service_name, slot=task.slot)
+        )
 
     def set_local_subnets(self, subnets: tuple[str, ...]) -> None:
         """Reject future tasks whose networks overlap with these subnets of node-local networks."""

@@ -18,19 +18,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Protocol, TypedDict
 
-from simswarm.swarm.base.trace.committed import (
-    AddressesAllocated,
-    NodeAvailabilityChanged,
-    NodeRemoved,
-    NodeRoleChanged,
-    NodeStateChanged,
-    ServiceSpecChanged,
-    SpecAction,
-    TaskMessageChanged,
-    TaskRemoved,
-    TaskStateChanged,
-    UpdateStateChanged,
-)
+from simswarm.swarm.base.trace import committed
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.objects import STATE_NAMES, Node, Service, Task, TaskState
 from simswarm.swarm.model.specs import ReplicatedJob, format_mode, get_desired_task_count
@@ -97,7 +85,9 @@ class TraceObserver:
         status = task.status
         state = STATE_NAMES[task.status.state]
         if type(change) is Deleted:
-            self._out.observe(TaskRemoved(**self._identify(task), state=state, index=index))
+            self._out.observe(
+                committed.TaskRemoved(**self._identify(task), state=state, index=index)
+            )
             return
         old = _get_previous_object(change, task)
         if (
@@ -107,7 +97,7 @@ class TraceObserver:
         ):
             if (old.status.message, old.status.error) != (status.message, status.error):
                 self._out.observe(
-                    TaskMessageChanged(
+                    committed.TaskMessageChanged(
                         **self._identify(task),
                         state=state,
                         message=status.message,
@@ -119,7 +109,7 @@ class TraceObserver:
         was_new = old is None or old.status.state is TaskState.NEW
         if was_new and status.state is TaskState.PENDING:
             self._record_addresses(task, index)
-        record = TaskStateChanged(
+        record = committed.TaskStateChanged(
             **self._identify(task),
             image=task.spec.container.image,
             previous=None if old is None else STATE_NAMES[old.status.state],
@@ -140,7 +130,9 @@ class TraceObserver:
             for address in network.addresses
         )
         if addresses:
-            self._out.observe(AddressesAllocated(task=task.id, addresses=addresses, index=index))
+            self._out.observe(
+                committed.AddressesAllocated(task=task.id, addresses=addresses, index=index)
+            )
 
     def _identify(self, task: Task) -> _TaskFields:
         return {
@@ -160,12 +152,12 @@ class TraceObserver:
     def _on_node(self, node: Node, change: Change, index: int) -> None:
         fields: _NodeFields = {"subject": node.name, "id": node.id, "index": index}
         if isinstance(change, Deleted):
-            self._out.observe(NodeRemoved(**fields))
+            self._out.observe(committed.NodeRemoved(**fields))
             return
         old = _get_previous_object(change, node)
         if old is None or old.status.state != node.status.state:
             self._out.observe(
-                NodeStateChanged(
+                committed.NodeStateChanged(
                     **fields,
                     previous=None if old is None else NODE_STATE_NAMES[old.status.state],
                     to=NODE_STATE_NAMES[node.status.state],
@@ -174,7 +166,7 @@ class TraceObserver:
             )
         if old is None or old.spec.availability != node.spec.availability:
             self._out.observe(
-                NodeAvailabilityChanged(
+                committed.NodeAvailabilityChanged(
                     **fields,
                     previous=None if old is None else AVAILABILITY_NAMES[old.spec.availability],
                     to=AVAILABILITY_NAMES[node.spec.availability],
@@ -183,7 +175,7 @@ class TraceObserver:
             )
         if old is None or old.role != node.role:
             self._out.observe(
-                NodeRoleChanged(
+                committed.NodeRoleChanged(
                     **fields,
                     previous=None if old is None else NODE_ROLE_NAMES[old.role],
                     to=NODE_ROLE_NAMES[node.role],
@@ -206,7 +198,7 @@ class TraceObserver:
         state = None if status is None else status.state
         if old_state != state:
             self._out.observe(
-                UpdateStateChanged(
+                committed.UpdateStateChanged(
                     service=service.spec.name,
                     previous=None if old_state is None else UPDATE_STATE_NAMES[old_state],
                     to=None if state is None else UPDATE_STATE_NAMES[state],
@@ -215,10 +207,10 @@ class TraceObserver:
                 )
             )
 
-    def _record_spec(self, service: Service, action: SpecAction, index: int) -> None:
+    def _record_spec(self, service: Service, action: committed.SpecAction, index: int) -> None:
         mode = service.spec.mode
         self._out.observe(
-            ServiceSpecChanged(
+            committed.ServiceSpecChanged(
                 service=service.spec.name,
                 action=action,
                 mode=format_mode(mode),

@@ -4,31 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from simswarm.swarm.base.trace.committed import (
-    AvailabilityName,
-    NodeRoleName,
-    NodeStateName,
-    UpdateStateName,
-)
+from simswarm.swarm.base.trace import committed
 from simswarm.swarm.model.objects import NodeState, UpdateState
 from simswarm.swarm.model.specs import Availability, NodeRole
 
-NODE_STATE_NAMES: Mapping[NodeState, NodeStateName] = {
+NODE_STATE_NAMES: Mapping[NodeState, committed.NodeStateName] = {
     NodeState.UNKNOWN: "unknown",
     NodeState.DOWN: "down",
     NodeState.READY: "ready",
     NodeState.DISCONNECTED: "disconnected",
 }
-AVAILABILITY_NAMES: Mapping[Availability, AvailabilityName] = {
+AVAILABILITY_NAMES: Mapping[Availability, committed.AvailabilityName] = {
     Availability.ACTIVE: "active",
     Availability.PAUSE: "pause",
     Availability.DRAIN: "drain",
 }
-NODE_ROLE_NAMES: Mapping[NodeRole, NodeRoleName] = {
+NODE_ROLE_NAMES: Mapping[NodeRole, committed.NodeRoleName] = {
     NodeRole.WORKER: "worker",
     NodeRole.MANAGER: "manager",
 }
-UPDATE_STATE_NAMES: Mapping[UpdateState, UpdateStateName] = {
+UPDATE_STATE_NAMES: Mapping[UpdateState, committed.UpdateStateName] = {
     UpdateState.UNKNOWN: "unknown",
     UpdateState.UPDATING: "updating",
     UpdateState.PAUSED: "paused",

@@ -22,14 +22,7 @@ import msgspec
 from simswarm.swarm.base.effects import Address, Channel, Outbox, TimerKey
 from simswarm.swarm.base.entropy import Entropy, new_id
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.base.trace.gossip import (
-    GossipKeysRotated,
-    GossipUnreadable,
-    MemberStateChanged,
-    MemberStateName,
-    OverlayMembershipChanged,
-    ServiceRecordChanged,
-)
+from simswarm.swarm.base.trace import gossip
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.gossip.agent import GossipAgent, GossipMessage
 from simswarm.swarm.gossip.discovery import Endpoint, IngressPort, ServiceDiscovery
@@ -50,7 +43,7 @@ INGRESS = "ingress"
 CLIENT = "client@"
 """The prefix added to a node's address to form the pseudo-address of a standalone client."""
 
-_STATE_NAMES: Mapping[MemberState, MemberStateName] = {
+_STATE_NAMES: Mapping[MemberState, gossip.MemberStateName] = {
     MemberState.ALIVE: "alive",
     MemberState.SUSPECT: "suspect",
     MemberState.DEAD: "dead",
@@ -151,7 +144,7 @@ class NodeNetworks:
             self._unreadable.discard(source)
         elif keys.primary and message.key and source not in self._unreadable:
             self._unreadable.add(source)
-            self._out.observe(GossipUnreadable(source=source, key=message.key))
+            self._out.observe(gossip.GossipUnreadable(source=source, key=message.key))
         self.gossip.receive(source, message, self._out.now.mono)
 
     def on_gossip_keys(self, keys: Iterable[NetworkKey]) -> None:
@@ -160,7 +153,7 @@ class NodeNetworks:
         had_keys = bool(ring.installed)
         if ring.follow(key.lamport for key in keys if key.subsystem == GOSSIP_KEYS) and had_keys:
             self._out.observe(
-                GossipKeysRotated(primary=ring.primary, installed=tuple(ring.installed))
+                gossip.GossipKeysRotated(primary=ring.primary, installed=tuple(ring.installed))
             )
 
     def on_session(self, node: Node, managers: Collection[Address]) -> None:
@@ -404,7 +397,7 @@ class NodeNetworks:
         if after is not before:
             previous = None if before is None else _STATE_NAMES[before]
             self._out.observe(
-                MemberStateChanged(
+                gossip.MemberStateChanged(
                     subject=member.address,
                     previous=previous,
                     to=_STATE_NAMES[after],
@@ -431,7 +424,7 @@ class NodeNetworks:
     ) -> None:
         endpoint = row.endpoint
         self._out.observe(
-            ServiceRecordChanged(
+            gossip.ServiceRecordChanged(
                 network=row.network,
                 service=endpoint.service,
                 task=endpoint.id,
@@ -443,7 +436,7 @@ class NodeNetworks:
 
     def _trace_network_action(self, network: str, action: Literal["join", "leave"]) -> None:
         self._out.observe(
-            OverlayMembershipChanged(network=self._network_names[network], action=action)
+            gossip.OverlayMembershipChanged(network=self._network_names[network], action=action)
         )
 
     def _get_or_create_overlay(self, network: str) -> OverlayPeers:

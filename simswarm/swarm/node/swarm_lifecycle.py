@@ -28,14 +28,7 @@ from simswarm.swarm.base.effects import Address, Call, Outbox, TimerKey, Token, 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import InvalidSpec, SimswarmError, StorageCorrupt, Unavailable
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.swarm.base.trace.nodes import (
-    CertificateExpired,
-    ManagerSwitched,
-    NodeFailed,
-    NodeLeft,
-    NodeLocked,
-    NodeStopping,
-)
+from simswarm.swarm.base.trace import nodes
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.gossip.timing import DOCKER, WITHOUT_LIFEGUARD
 from simswarm.swarm.manager.manager import Manager
@@ -153,13 +146,13 @@ class SwarmLifecycle:
             self._recover_from_disk(parse_unlock_key(unlock) if unlock else b"")
         except WrongKey as locked:
             self.idle = InactiveReason.LOCKED
-            self._out.observe(NodeLocked(message=locked.message))
+            self._out.observe(nodes.NodeLocked(message=locked.message))
 
     def fail(self, damage: StorageCorrupt) -> None:
         """Enter the failed state because the disk is damaged. Call this instead of `boot`."""
         self.idle = InactiveReason.FAILED
         self.error = refusals.format_corruption_error(damage)
-        self._out.observe(NodeFailed(message=damage.message))
+        self._out.observe(nodes.NodeFailed(message=damage.message))
 
     def _recover_from_disk(self, unlock: bytes) -> None:
         """Restore the saved swarm state, or else join or create a swarm.
@@ -186,7 +179,7 @@ class SwarmLifecycle:
         except Untrusted as error:
             self.idle = InactiveReason.FAILED
             self.error = refusals.format_certificate_error(error)
-            self._out.observe(CertificateExpired(action="expired", message=error.message))
+            self._out.observe(nodes.CertificateExpired(action="expired", message=error.message))
             return
         self.enrolment.resume(credentials)
         self._on_credentials_issued(None, credentials)
@@ -241,12 +234,12 @@ class SwarmLifecycle:
         if not disk:
             others = tuple(peer.name for peer in member.members if peer.raft_id != member.raft_id)
             id = member.raft_id
-            self._out.observe(ManagerSwitched(action="start", raft_id=id, members=others))
+            self._out.observe(nodes.ManagerSwitched(action="start", raft_id=id, members=others))
 
     def _stop_manager(self) -> None:
         if self.manager is not None:
             raft_id = self.manager.replica.consensus.raw.raft.id
-            self._out.observe(ManagerSwitched(action="stop", raft_id=raft_id))
+            self._out.observe(nodes.ManagerSwitched(action="stop", raft_id=raft_id))
             self.manager.shutdown()
             self.manager = None
             if self.agent is not None:
@@ -422,7 +415,7 @@ class SwarmLifecycle:
         Source: swarmkit agent/agent.go (Leave); moby daemon/daemon.go (Shutdown).
         """
         running = [] if self.agent is None else list(self.agent.running_tasks())
-        self._out.observe(NodeStopping(containers=len(running)))
+        self._out.observe(nodes.NodeStopping(containers=len(running)))
         if self.agent is not None:
             self.agent.leave()
         if self.manager is not None:
@@ -597,7 +590,7 @@ class SwarmLifecycle:
         self.error = ""
         self._delete_swarm_state_files()
         self._config_replaced = True
-        self._out.observe(NodeLeft())
+        self._out.observe(nodes.NodeLeft())
         return self._save_contacts()
 
     def _delete_swarm_state_files(self) -> None:

@@ -36,15 +36,7 @@ from simswarm.swarm.base.effects import Address, Channel, Outbox, TimerKey, Writ
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.swarm.base.trace.consensus import (
-    EntriesApplied,
-    EntriesCommitted,
-    NewClusterForced,
-    RaftMembershipChanged,
-    RaftRoleChanged,
-    RaftRoleName,
-    StepDownCause,
-)
+from simswarm.swarm.base.trace import consensus
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import Member
 from simswarm.swarm.raft import (
@@ -112,7 +104,7 @@ CONSENSUS_OWNERS = (LOG_OWNER, SNAPSHOTS_OWNER, KEYS_OWNER)
 _REMOVED_LEADER_TIMEOUTS = 4
 """Number of minimum election timeouts for which a removed former leader keeps running."""
 
-ROLE_NAMES: Mapping[Role, RaftRoleName] = {
+ROLE_NAMES: Mapping[Role, consensus.RaftRoleName] = {
     Role.FOLLOWER: "follower",
     Role.PRECANDIDATE: "precandidate",
     Role.CANDIDATE: "candidate",
@@ -250,7 +242,7 @@ class Consensus:
         me = self.group.members.get(raft.id)
         if fresh and me is not None and raft.is_voter:
             self._out.observe(
-                RaftMembershipChanged(subject=me.name, raft_id=me.raft_id, action="add")
+                consensus.RaftMembershipChanged(subject=me.name, raft_id=me.raft_id, action="add")
             )
         self._trace_role_change(raft.role, raft.term, raft.leader)
         self.process_ready()
@@ -418,7 +410,9 @@ class Consensus:
         self._is_forcing_new_cluster = False
         raft = self.raw.raft
         uncommitted = raft.last_index - raft.commit
-        self._out.observe(NewClusterForced(index=raft.commit, term=raft.term, dropped=uncommitted))
+        self._out.observe(
+            consensus.NewClusterForced(index=raft.commit, term=raft.term, dropped=uncommitted)
+        )
 
     def force_new_cluster(self) -> None:
         """Recover from quorum loss by becoming the only member and leader of the group."""
@@ -619,7 +613,7 @@ class Consensus:
         state_machine = self._state_machine
         snapshots = self.snapshots
         if self._records and self._role is Role.LEADER:
-            self._out.observe(EntriesCommitted(index=last.index, term=last.term))
+            self._out.observe(consensus.EntriesCommitted(index=last.index, term=last.term))
         for entry in committed:
             try:
                 if entry.kind is not EntryKind.NORMAL:
@@ -632,7 +626,7 @@ class Consensus:
                 capture = self.group.capture(state_machine.capture())
                 snapshots.begin(entry.index, entry.term, self.membership, capture)
         if self._records:
-            self._out.observe(EntriesApplied(index=last.index, term=last.term))
+            self._out.observe(consensus.EntriesApplied(index=last.index, term=last.term))
 
     def _apply_membership_change(self, entry: Entry) -> None:
         """Apply a change of membership."""
@@ -651,7 +645,9 @@ class Consensus:
         for raft_id, action in diff_memberships(before, after):
             known = self.group.members.get(raft_id)
             name = f"raft {raft_id}" if known is None else known.name
-            self._out.observe(RaftMembershipChanged(subject=name, raft_id=raft_id, action=action))
+            self._out.observe(
+                consensus.RaftMembershipChanged(subject=name, raft_id=raft_id, action=action)
+            )
 
     def _trace_role_change(self, role: Role, term: int, leader: RaftID) -> None:
         previous_term = self._term if role is self._role else None
@@ -661,7 +657,7 @@ class Consensus:
         self._term = term
         known = self.group.members.get(leader)
         self._out.observe(
-            RaftRoleChanged(
+            consensus.RaftRoleChanged(
                 role=ROLE_NAMES[role],
                 term=term,
                 leader=None if known is None else known.name,
@@ -671,7 +667,7 @@ class Consensus:
             )
         )
 
-    def _explain_step_down(self, new_term: int) -> tuple[StepDownCause, str | None]:
+    def _explain_step_down(self, new_term: int) -> tuple[consensus.StepDownCause, str | None]:
         """Return the reason why this leader has become a follower, and the member behind it."""
         message = self._higher_term_message
         if message is not None and message.term == new_term > self._term:

@@ -13,14 +13,7 @@ from collections.abc import Callable
 from itertools import count
 from typing import NamedTuple
 
-from simswarm.swarm.base.trace.faults import (
-    Fate,
-    FaultBegan,
-    FaultEnded,
-    Lose,
-    ProcessCrashed,
-    ProcessPaused,
-)
+from simswarm.swarm.base.trace import faults
 from simswarm.swarm.base.trace.record import TraceRecord
 
 
@@ -59,12 +52,12 @@ class FaultLog:
             return
         self.end(node, kind, subject=subject)
         fault = self._active[node, kind, subject] = _ActiveFault(next(self._ids), settings)
-        self._record(node, FaultBegan(id=fault.id, cause=kind.get_kind()))
+        self._record(node, faults.FaultBegan(id=fault.id, cause=kind.get_kind()))
 
     def end(self, node: str, kind: type[TraceRecord], *, subject: str | int = "") -> None:
         """Record that a fault ends, if it is active. The arguments are those of `begin`."""
         if fault := self._active.pop((node, kind, subject), None):
-            self._record(node, FaultEnded(id=fault.id))
+            self._record(node, faults.FaultEnded(id=fault.id))
 
     def record_instant(self, node: str, kind: type[TraceRecord]) -> None:
         """Record a fault without a duration, after the record that describes it."""
@@ -72,10 +65,12 @@ class FaultLog:
         self.end(node, kind, subject="instant")
 
     def record_crash(
-        self, node: str, lose: Lose, reason: str = "", containers: Fate = "die"
+        self, node: str, lose: faults.Lose, reason: str = "", containers: faults.Fate = "die"
     ) -> None:
         """Record `process.crash` and the beginning of its fault, which ends the node's pause."""
-        crash = ProcessCrashed(targets=(node,), lose=lose, reason=reason, containers=containers)
+        crash = faults.ProcessCrashed(
+            targets=(node,), lose=lose, reason=reason, containers=containers
+        )
         self._record(node, crash)
-        self.end(node, ProcessPaused)
-        self.begin(node, ProcessCrashed)
+        self.end(node, faults.ProcessPaused)
+        self.begin(node, faults.ProcessCrashed)
