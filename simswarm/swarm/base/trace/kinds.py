@@ -67,7 +67,10 @@ def convert_to_record(data: Mapping[str, object]) -> TraceRecord:
     try:
         return msgspec.convert(data, CLASSES[kind])
     except msgspec.ValidationError as error:
-        raise msgspec.ValidationError(f"trace kind {kind!r}: {error}") from None
+        declared = CLASSES[kind].list_field_names()
+        unknown = [name for name in data if name not in ("kind", "t_ns", "node", *declared)]
+        hint = suggest_name(unknown[0], declared) if unknown else ""
+        raise msgspec.ValidationError(f"trace kind {kind!r}: {error}{hint}") from None
 
 
 def match_kinds(pattern: str) -> frozenset[str]:
