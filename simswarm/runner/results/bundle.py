@@ -277,7 +277,7 @@ class Bundle:
         records = TraceStore()
         for number, (_, record) in enumerate(self.iter_raw_records(), 1):
             try:
-                record["t_ns"] = round(record.pop("t") * 1e9)
+                record["t_ns"] = _convert_to_nanoseconds(record.pop("t"))
                 records.append(convert_to_record(record))
             except (msgspec.ValidationError, OverflowError) as error:
                 raise BundleError(
@@ -330,6 +330,13 @@ def _read_bundle_members(archive: zipfile.ZipFile, max_bytes: int) -> dict[str, 
 
 def _is_bundle_member(name: str) -> bool:
     return name in (LOCK, TRACE, RESULT, META) or name.startswith("views/")
+
+
+def _convert_to_nanoseconds(seconds: float) -> int:
+    """Return the time of a record. Like `TraceStore`, refuse one that needs more than 64 bits."""
+    if abs(seconds) * 1e9 >= 2**63:
+        raise OverflowError("`t` is out of range")
+    return round(seconds * 1e9)
 
 
 def _is_trace_record(record: Any) -> bool:
