@@ -45,6 +45,7 @@ from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, ServiceSpec, Tas
 from simswarm.swarm.wire.logs import LogsEnded
 from simswarm.worlds.live.guest.commands import LoggedRole
 from simswarm.worlds.live.guest.engine_roles import read_raft_role_changes
+from simswarm.worlds.live.traces import Observed
 
 WEB = ServiceSpec("web", TaskSpec(ContainerSpec("web:1")))
 
@@ -150,10 +151,10 @@ def test_changes_have_the_times_at_which_docker_wrote_them():
     history = History(Directory({}, {"big.example": "w1"}))
     snapshot = Snapshot([task(TaskState.RUNNING, 5 * SECOND)], [service()], [node("big.example")])
     states = [
-        (commit.at, dict(fields)["to"], dict(fields)["assigned"])
+        (commit.at, record.to, record.assigned)
         for commit in history.follow(snapshot)
-        for kind, fields in commit.records
-        if kind == "task.state"
+        for record in commit.records
+        if record.kind == "task.state"
     ]
     assert states == [(3 * SECOND, "new", None), (5 * SECOND, "running", "w1")]
     assert history.follow(snapshot) == []
@@ -225,7 +226,7 @@ def test_a_change_is_never_dated_before_a_removal_that_was_seen_earlier(run):
         for step, tasks in enumerate([[old], [], [new | {"ID": "u"}]]):
             manager.tasks = tasks
             await poll(poller, start + step * SECOND)
-        kinds = [getattr(entry, "kind", "") for entry in entries]
+        kinds = [entry.record.kind for entry in entries if isinstance(entry, Observed)]
         assert "task.state" in kinds[kinds.index("task.removed") :]
         assert [entry.at for entry in entries] == sorted(entry.at for entry in entries)
 

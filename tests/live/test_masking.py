@@ -18,8 +18,13 @@ from simswarm.live import session
 from simswarm.live.masking import build_masker
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.scenario.loading.load import read_scenario, require_valid
+from simswarm.scenario.masking import SecretMasker
 from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.base.trace.committed import TaskStateChanged
+from simswarm.swarm.base.trace.kinds import CLASSES
+from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.traces import Observed
+from tests.records import make_full_record
 
 MARK = "Zq7-hunter"
 """The part of the password that no escaping changes."""
@@ -76,12 +81,12 @@ def quote_in_task_records(monkeypatch, password):
     add_entry = RealTimeWorld.add_entry
 
     def add_quoting_entry(world, node, entry):
-        if isinstance(entry, Observed) and entry.kind == "task.state":
+        if isinstance(entry, Observed) and isinstance(entry.record, TaskStateChanged):
             error = "exec: " + json.dumps(f"migrate --password {password}")
-            fields = dict(entry.fields) | {"error": error}
-            if fields["to"] == "running":  # The story quotes only the error of a failed task.
-                fields["to"] = "failed"
-            entry = Observed(entry.at, entry.kind, tuple(fields.items()))
+            record = replace(entry.record, error=error)
+            if record.to == "running":  # The story quotes only the error of a failed task.
+                record = replace(record, to="failed")
+            entry = Observed(entry.at, record)
         add_entry(world, node, entry)
 
     monkeypatch.setattr(RealTimeWorld, "add_entry", add_quoting_entry)
@@ -133,6 +138,15 @@ def test_the_story_and_watch_mask_the_secrets_of_a_run(capsys, monkeypatch):
     for name in ("terminal", "text", "ndjson"):
         assert "migrate --password" in outputs[name]
     assert [name for name, text in outputs.items() if MARK in text] == []
+
+
+def test_every_text_of_every_class_of_record_is_masked():
+    mask = SecretMasker([PASSWORD], (), ()).mask
+    message = f"bad password {PASSWORD}"
+    assert MARK not in mask(message)
+    records = [make_full_record(kind, message) for kind in CLASSES]
+    assert mask(records) == [make_full_record(kind, mask(message)) for kind in CLASSES]
+    assert [record.kind for record in mask(records) if MARK.encode() in record.line()] == []
 
 
 @pytest.mark.parametrize("error", [Unavailable, RuntimeError])

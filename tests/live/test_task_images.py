@@ -32,6 +32,7 @@ from simswarm.worlds.live.stub.role import Application, Callee
 from simswarm.worlds.live.traces import Observed
 from simswarm.worlds.sim.distributions import Fixed, Uniform
 from simswarm.worlds.sim.machine.images import CannotStart, ImageBehaviour, Missing, NeverHealthy
+from tests.records import make_record
 
 DIGEST = "sha256:" + "ab" * 32
 SHOP = """
@@ -230,9 +231,13 @@ def test_only_sockets_that_others_can_reach_count_as_listening():
     ]
 
 
+def observed(at, kind, **fields):
+    return Observed(at, make_record(0, "", kind, fields))
+
+
 def test_a_container_listens_only_after_its_start():
-    listens = Observed(1, "engine.listen", (("task", "t1"),))
-    starts = Observed(2, "engine.container", (("task", "t1"), ("action", "start")))
+    listens = observed(1, "engine.listen", task="t1")
+    starts = observed(2, "engine.container", task="t1", action="start")
     early = ContainerRecords()
     found = [early.complete_entry("w1", entry) for entry in (listens, starts, listens)]
     assert found == [[], [starts, listens], [listens]]
@@ -317,11 +322,9 @@ def test_a_crash_ends_the_containers_that_it_kills():
         ("w1", "c", "start"),
         ("w1", "c", "die"),
     ):
-        records.complete_entry(
-            node, Observed(1, "engine.container", (("task", task), ("action", action)))
-        )
-    dockerd_only = Observed(2, "process.crash", (("containers", "run"),))
+        records.complete_entry(node, observed(1, "engine.container", task=task, action=action))
+    dockerd_only = observed(2, "process.crash", containers="run")
     assert records.complete_entry("w1", dockerd_only) == [dockerd_only]
-    crash = Observed(3, "process.crash", (("lose", "unsynced"),))
-    die = Observed(3, "engine.container", (("task", "a"), ("action", "die"), ("exit_code", 255)))
+    crash = observed(3, "process.crash", lose="unsynced")
+    die = observed(3, "engine.container", task="a", action="die", exit_code=255)
     assert records.complete_entry("w1", crash) == [crash, die]

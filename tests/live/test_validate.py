@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.live, pytest.mark.slow]
 def milestones(path: str) -> list[str]:
     """List the crash and its effects in the order of the trace."""
     found = []
-    for record in Bundle(Path(path)).records():
+    for _, record in Bundle(Path(path)).iter_raw_records():
         match record:
             case {"kind": "process.crash"}:
                 found.append("crash")

@@ -10,6 +10,7 @@ from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace.faults import PowerSwitched
 from simswarm.worlds.sim.machine.folders import Folders
 from simswarm.worlds.sim.world import SimulatedWorld
 
@@ -53,7 +54,7 @@ def test_a_patched_machine_boots():
     run = played(
         "events: [{at: 1s, patch: {target: w1, down: 2s}}]", {"cluster.nodes.w1.boot": "9s"}
     )
-    (power,) = (record for record in run.trace if record.kind == "process.power")
+    (power,) = (record for record in run.trace if record.isinstance(record, PowerSwitched))
     assert starts(run) == [pytest.approx(power.t + 9)]
 
 
@@ -88,11 +89,11 @@ def test_convergence_after_a_restart_includes_the_boot_and_after_a_crash_does_no
 def test_convergence_includes_a_boot_whose_record_is_late_as_in_a_live_run(monkeypatch):
     observe = SimulatedWorld.observe
 
-    def late(world, node, kind, **fields):
-        if kind == "process.power":
-            world.env.call_in(SECOND // 20, lambda _: observe(world, node, kind, **fields), None)
+    def late(world, node, record):
+        if isinstance(record, PowerSwitched):
+            world.env.call_in(SECOND // 20, lambda _: observe(world, node, record), None)
         else:
-            observe(world, node, kind, **fields)
+            observe(world, node, record)
 
     monkeypatch.setattr(SimulatedWorld, "observe", late)
     run = played(

@@ -77,7 +77,7 @@ def test_each_service_has_a_panel_that_shows_its_images():
         container(1.0, "w1", "d", "start", image="db:1", service="db"),
         container(5.0, "w1", "b", "start", image="web:2"),
         container(6.0, "w1", "a", "die"),
-        record(7.0, "w1", "process.crash", containers="keep"),
+        record(7.0, "w1", "process.crash", containers="run"),
     ]
     drawing = plot_running_tasks(records, 10.0)
     legends = [axes.get_legend_handles_labels()[1] for axes in drawing.figure.axes]

@@ -333,8 +333,8 @@ def test_axe_finds_nothing_serious(visit, outage):
 def test_markup_in_a_run_is_shown_as_text(visit, outage):
     def attacked(record):
         texts = ("service", "image", "message", "error", "text", "subject", "assigned")
-        values = tuple(v + ATTACK if v and name in texts else v for name, v in record.fields)
-        return msgspec.structs.replace(record, node=record.node + ATTACK, values=values)
+        attacks = {name: v + ATTACK for name, v in record.fields if v and name in texts}
+        return msgspec.structs.replace(record, node=record.node + ATTACK, **attacks)
 
     texts = dict.fromkeys(("name", "title", "question", "look_for"), ATTACK)
     hint = {"effect": "hint", "message": ATTACK}

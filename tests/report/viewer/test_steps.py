@@ -20,6 +20,7 @@ from simswarm.report.viewer.steps import (
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.effects import Channel
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.trace.messages import FrameDelivered, FrameSent
 from simswarm.swarm.raft import EntryKind
 from simswarm.worlds.sim.network.streams import Datagrams
 from simswarm.worlds.sim.recorder import trace_digest
@@ -66,9 +67,9 @@ def test_equal_datagrams_keep_their_ids_when_reordered_and_duplicated():
     flow = Datagrams(world.env, world.host("m1").port, world.host("m2").port, Channel.DATAGRAM, tap)
     first, second = bytes(bytearray(b"same")), bytes(bytearray(b"same"))
     for frame in (first, second):
-        tap("net.sent", flow, frame, "")
+        tap(FrameSent, flow, frame, "")
     for frame in (second, first, second):
-        tap("net.delivered", flow, frame, "")
+        tap(FrameDelivered, flow, frame, "")
     a, b, *delivered = (record.get("id") for record in world.trace[-5:])
     assert a != b
     assert delivered == [b, a, b]

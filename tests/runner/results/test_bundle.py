@@ -121,6 +121,18 @@ def test_an_invalid_bundle_is_refused(tmp_path):
             gzip.compress(b'{"t":1,"node":"","kind":"call","eror":""}', mtime=0),
             "record 1: .*did you mean 'error'",
         ),
+        *(
+            ("trace.ndjson.gz", gzip.compress(b'{"t":%b,"node":"",%b}' % (t, rest), mtime=0), words)
+            for t, rest, words in [
+                (b"1", b'"kind":"fault.end"', "record 1: .*missing required field `id`"),
+                (b"1", b'"kind":"fault.end","id":"1"', "record 1: .*Expected `int`, got `str`"),
+                (b"1", b'"kind":"node.renewed","role":"boss"', "record 1: .*value 'boss'"),
+                *(
+                    (t, b'"kind":"node.left"', "its trace is damaged")
+                    for t in (b"1e30", b"-1e308", b"1e999", b"9" * 400, b"NaN", b'"1"')
+                ),
+            ]
+        ),
     ],
 )
 def test_damage_is_named(bundle, tmp_path, part, data, words):
@@ -134,7 +146,7 @@ def test_damage_is_named(bundle, tmp_path, part, data, words):
     def use_all() -> None:
         opened = Bundle(damaged)
         assert opened.result
-        list(opened.records())
+        opened.trace()
 
     with pytest.raises(BundleError, match=words):
         use_all()

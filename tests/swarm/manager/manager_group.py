@@ -360,8 +360,8 @@ class ManagerGroup:
                 host.timers[effect.key] = effect.at
             case CancelTimer():
                 host.timers.pop(effect.key, None)
-            case Observe():
-                host.trace.append((effect.kind, dict(effect.fields)))
+            case Observe(record):
+                host.trace.append((record.kind, dict(record.fields)))
             case Halt():
                 host.halted = effect.reason
                 host.manager = None

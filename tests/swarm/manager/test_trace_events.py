@@ -6,8 +6,9 @@ import re
 
 from simswarm.swarm.base.effects import Observe, Outbox
 from simswarm.swarm.base.time import SECOND, Now
+from simswarm.swarm.base.trace.committed import CommittedRecord
 from simswarm.swarm.base.trace.duplicates import DuplicateFilter
-from simswarm.swarm.base.trace_schema import COMMITTED_KINDS
+from simswarm.swarm.base.trace.kinds import CLASSES, convert_to_record
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.manager.trace_events import TraceObserver
 from simswarm.swarm.model.objects import (
@@ -57,8 +58,8 @@ class Watched:
     def apply(self, *changes) -> list[tuple[str, dict]]:
         puts = [c if isinstance(c, Remove) else Put(c) for c in changes]
         self.store.apply(puts, self.store.index + 1)
-        effects = [effect for effect in self.out.drain() if isinstance(effect, Observe)]
-        return [(effect.kind, dict(effect.fields)) for effect in effects]
+        records = [effect.record for effect in self.out.drain() if isinstance(effect, Observe)]
+        return [(record.kind, dict(record.fields)) for record in records]
 
 
 W1 = Node("node-1", NodeSpec(name="w1"), description=NodeDescription("w1"))
@@ -232,7 +233,7 @@ def test_an_entry_recorded_by_two_leaders_is_kept_once():
         (kind, fields)
         for host in (managers["m1"], managers["m3"])
         for kind, fields in host.trace
-        if not once.is_duplicate(kind, tuple(fields.items()))
+        if not once.is_duplicate(convert_to_record({"kind": kind} | fields))
     ]
     assert [fields["service"] for kind, fields in kept if kind == "service.spec"] == ["web"]
     assert [fields["subject"] for kind, fields in kept if kind == "node.state"] == ["m1", "m3"]
@@ -249,8 +250,9 @@ def test_every_kind_and_field_is_documented():
     managers = ManagerGroup()
     seen += managers["m1"].trace
     text = FORMAT.read_text()
-    rows = dict(re.findall(r"^\| `([a-z.]+)` \| ([^|]*)\|", text, re.MULTILINE))
+    rows = dict(re.findall(r"^\| `([a-z.]+)`<br>`\w+` \| ([^|]*)\|", text, re.MULTILINE))
     for kind, fields in seen:
-        documented = re.findall(r"`([a-z_]+)`", rows[kind])
+        documented = re.findall(r"`([a-z_]+)[`:]", rows[kind])
         assert documented == list(fields), kind
-        assert (kind in COMMITTED_KINDS) == (documented[-1] == "index" and "raft" not in kind)
+        is_committed = issubclass(CLASSES[kind], CommittedRecord)
+        assert is_committed == (documented[-1] == "index" and "raft" not in kind)

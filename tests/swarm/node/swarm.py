@@ -281,9 +281,9 @@ class Swarm:
                     machine.cancelled.add(id)
                 case Reply():
                     self.replies[effect.call] = codec.decode(effect.frame)
-                case Observe():
-                    fields = dict(effect.fields)
-                    self.trace.append((self.now, machine.name, effect.kind, fields))
+                case Observe(record):
+                    fields = dict(record.fields)
+                    self.trace.append((self.now, machine.name, record.kind, fields))
                 case UseCredentials(chain, _, trust):
                     machine.chain, machine.trust = chain, trust
                 case Halt():

@@ -160,11 +160,11 @@ def test_machine_whose_certificate_expired_while_it_was_off_takes_no_part():
 def test_damaged_disk_keeps_the_node_from_doing_anything(damage):
     node, effects = boot(damage)
     (observed,) = effects
-    assert observed.kind == "node.failed"
-    assert dict(observed.fields)["message"].startswith(("identity:", "tasks:"))
+    assert observed.record.kind == "node.failed"
+    assert observed.record.message.startswith(("identity:", "tasks:"))
     assert node.lifecycle.info.state == "error"
     stopping, halt = give(node, Shutdown())
-    assert (stopping.kind, halt) == ("node.stopping", Halt("shutdown"))
+    assert (stopping.record.kind, halt) == ("node.stopping", Halt("shutdown"))
 
 
 def test_the_role_comes_from_the_certificate(formed):
@@ -181,8 +181,8 @@ def test_malformed_frame_is_dropped_and_observed(formed, frame):
     effects = node.step(Deliver("w1", Identity("w1"), frame), Now(formed.now, 0))
     (observed,) = effects
     assert isinstance(observed, Observe)
-    assert observed.kind == "net.malformed"
-    assert dict(observed.fields)["source"] == "w1"
+    assert observed.record.kind == "net.malformed"
+    assert observed.record.source == "w1"
 
 
 FRAMES = [
@@ -238,13 +238,13 @@ def test_manager_only_messages_are_refused_from_other_nodes(formed, target, mess
     deliver = Deliver(source, Identity(source), codec.encode(message))
     (observed,) = node.step(deliver, Now(formed.now, formed.now))
     assert isinstance(observed, Observe)
-    assert observed.kind == "net.refused"
+    assert observed.record.kind == "net.refused"
 
 
 def test_nameless_sender_is_refused(formed):
     deliver = Deliver("w1", Identity(""), codec.encode(Heartbeat("n1", "s1")))
     (observed,) = formed.node("m1").step(deliver, Now(formed.now, formed.now))
-    assert observed.kind == "net.refused"
+    assert observed.record.kind == "net.refused"
 
 
 def test_worker_informs_agents_and_joiners_that_it_is_no_manager():

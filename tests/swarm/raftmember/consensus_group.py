@@ -172,8 +172,8 @@ class ConsensusGroup:
                     writes.append(effect)
                 case SetTimer(key, at) if key.name == "tick":
                     machine.tick_at = at
-                case Observe(kind, fields):
-                    machine.trace.append((kind, dict(fields)))
+                case Observe(record):
+                    machine.trace.append((record.kind, dict(record.fields)))
                 case Halt(reason):
                     machine.halted, machine.consensus = reason, None
                     return

@@ -13,10 +13,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Protocol
 
-from simswarm.swarm.base.effects import Field, Identity
+from simswarm.swarm.base.effects import Identity
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
+from simswarm.swarm.base.trace.record import Field, TraceRecord
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.config import Member, NodeConfig
 from simswarm.swarm.model.objects import NodeDescription
@@ -190,8 +191,8 @@ class LiveNode:
         self.engine = KeptEngine()
         self.calls: dict[int, OnReply] = {}
 
-    def record(self, at: Instant, kind: str, fields: tuple[tuple[str, Field], ...]) -> None:
-        self.stage.records.append((at, self.config.name, kind, dict(fields)))
+    def record(self, at: Instant, record: TraceRecord) -> None:
+        self.stage.records.append((at, self.config.name, record.kind, dict(record.fields)))
 
     def on_reply(self, call: int, frame: bytes, last: bool) -> None:
         found = self.calls.pop(call, None)

@@ -51,6 +51,8 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Now
+from simswarm.swarm.base.trace.nodes import NodeStopping
+from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
@@ -108,8 +110,8 @@ class Sink:
         self.replies: list[tuple[int, bytes, bool]] = []
         self.reasons: list[str] = []
 
-    def record(self, at: int, kind: str, fields: tuple[tuple[str, Any], ...]) -> None:
-        self.records.append((kind, dict(fields)))
+    def record(self, at: int, record: TraceRecord) -> None:
+        self.records.append((record.kind, dict(record.fields)))
 
     def on_reply(self, call: int, frame: bytes, last: bool) -> None:
         self.replies.append((call, frame, last))
@@ -276,12 +278,12 @@ def test_a_failed_write_is_reported_stops_the_node_and_drops_the_waiting_effects
 def test_after_a_halt_nothing_more_is_performed(run: Any, tmp_path: Path) -> None:
     async def script() -> None:
         bench = Bench(tmp_path)
-        await bench.start(Observe("x.y", (("n", 1),)), SetTimer(KEY, MILLISECOND))
+        await bench.start(Observe(NodeStopping(containers=1)), SetTimer(KEY, MILLISECOND))
         bench.puppet.answers = lambda given, now: [Halt("enough"), SetTimer(OTHER, 0)]
         bench.driver.shut_down()
         await bench.puppet.until(Shutdown)
         await asyncio.sleep(0.02)
-        assert bench.sink.records == [("x.y", {"n": 1})]
+        assert bench.sink.records == [("node.stopping", {"containers": 1})]
         assert bench.sink.reasons == ["enough"]
         assert bench.puppet.given == [Shutdown()]
         await bench.driver.close()

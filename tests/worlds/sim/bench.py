@@ -13,14 +13,13 @@ from simswarm.swarm.base.effects import (
     Written,
 )
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.trace.gossip import MemberStateChanged
-from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.specs import NodeRole
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.network.network import Network
 from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import SimulatedWorld
+from tests.records import make_record
 
 
 class End:
@@ -152,11 +151,11 @@ class Gossip(FakeNode):
                         self.out.send_frame(peer, b"hello" + word, Channel.CONTROL, after=token)
                         self.out.send_frame(peer, b"gossip", Channel.DATAGRAM)
                 self.out.set_timer(self.TICK, 100_000_000 + self.entropy.integer(0, 1_000_000))
-                self.out.observe(EventFired(text=word.hex()))
+                self.out.observe(make_record(0, "", "event", text=word.hex()))
             case Deliver(source, _, frame) if frame.startswith(b"hello"):
                 self.out.send_frame(source, b"heard", Channel.CONTROL)
             case PeerLost(target, _):
-                self.out.observe(MemberStateChanged(subject=target))
+                self.out.observe(make_record(0, "", "gossip.member", subject=target))
             case Written():
                 pass
 

@@ -4,20 +4,22 @@ from __future__ import annotations
 
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.recorder import Recorder
+from tests.records import make_record
 
 
 def test_an_entry_that_a_second_leader_records_again_is_dropped():
     recorder = Recorder(SimEnvironment(), "normal", ())
-    first = (("task", "a"), ("to", "running"), ("index", 5))
-    second = (("task", "b"), ("to", "running"), ("index", 6))
-    recorder.record("m1", "task.state", first)
+    first = make_record(0, "", "task.state", task="a", to="running", index=5)
+    second = make_record(0, "", "task.state", task="b", to="running", index=6)
+    elected = make_record(0, "", "raft.role", role="leader")
+    recorder.record("m1", first)
     recorder.mark_origin()
-    recorder.record("m1", "task.state", second)
-    recorder.record("m2", "task.state", first)
-    recorder.record("m2", "task.state", second)
-    recorder.record("m2", "raft.role", (("role", "leader"),))
-    assert [(r.node, r.kind, r.fields) for r in recorder.records] == [
-        ("m1", "task.state", first),
-        ("m1", "task.state", second),
-        ("m2", "raft.role", (("role", "leader"),)),
+    recorder.record("m1", second)
+    recorder.record("m2", first)
+    recorder.record("m2", second)
+    recorder.record("m2", elected)
+    assert [(r.node, r.without_origin()) for r in recorder.records] == [
+        ("m1", first),
+        ("m1", second),
+        ("m2", elected),
     ]

@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simswarm.swarm.base.effects import Channel, Deliver, Identity, Observe, Send
+from simswarm.swarm.base.trace.nodes import NodeLeft
 from simswarm.worlds.sim.digest import (
     INTERVAL,
     Digest,
@@ -43,7 +44,7 @@ def test_the_digest_covers_frames_and_their_steps_but_no_observations():
     def arrival(source="a", frame=b"x"):
         return Deliver(source, Identity(source), frame)
 
-    send, seen = Send("b", b"y", Channel.CONTROL), Observe("kind", ())
+    send, seen = Send("b", b"y", Channel.CONTROL), Observe(NodeLeft())
     plain = of_steps((arrival(), [send]), (arrival(), []))
     assert plain == of_steps((arrival(), [seen, send]), (arrival(), [seen]))
     assert plain != of_steps((arrival(frame=b"z"), [send]), (arrival(), []))

@@ -7,8 +7,21 @@ import tracemalloc
 import pytest
 
 import simswarm
+from simswarm.swarm.base.trace.kinds import CLASSES
 from simswarm.worlds.sim import trace_store
-from tests.records import make_record
+from tests.records import make_full_record, make_record
+
+
+def test_every_class_is_read_back_from_the_disk(monkeypatch):
+    monkeypatch.setattr(trace_store, "BLOCK", 2)
+    monkeypatch.setattr(trace_store, "BLOCKS_IN_MEMORY", 0)
+    store = trace_store.TraceStore()
+    records = [make_record(-1, "", kind) for kind in CLASSES]
+    records += [make_full_record(kind, 'ü"\n') for kind in CLASSES]
+    for record in records:
+        store.append(record)
+    assert len(store._spilled) == len(CLASSES)
+    assert list(store) == records
 
 
 @pytest.mark.slow

@@ -12,7 +12,6 @@ import pytest
 from simswarm.swarm.base.effects import Call, CallCancelled, Identity
 from simswarm.swarm.base.errors import InvalidSpec, NotFound
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import GetCluster, Removed
@@ -23,6 +22,7 @@ from simswarm.worlds.sim.network.profiles import flaky, lan, perfect
 from simswarm.worlds.sim.recorder import trace_digest
 from simswarm.worlds.sim.world import SimulatedWorld
 from tests.paths import ROOT
+from tests.records import make_record
 from tests.worlds.sim.bench import FakeNode, Gossip, config, gossiping
 
 SPAN = 20 * SECOND
@@ -127,7 +127,7 @@ def test_an_extra_observation_does_not_change_the_digest():
     class Chatty(Gossip):
         def react(self, given):
             super().react(given)
-            self.out.observe(EventFired(text=type(given).__name__))
+            self.out.observe(make_record(0, "", "event", text=type(given).__name__))
 
     plain, chatty = gossiping(), SimulatedWorld(1, boot=Chatty.boot)
     for name in ("m1", "m2", "m3"):
@@ -198,7 +198,7 @@ def test_records_before_the_origin_get_negative_times_when_it_is_marked():
     assert world.trace == []
     assert watcher.seen["record"] == 0
     world.mark_origin()
-    world.observe("", EventFired(text="up"))
+    world.observe("", make_record(0, "", "event", text="up"))
     assert (world.origin, world.t) == (3 * SECOND, 0)
     assert (world.trace[0].t_ns, world.trace[0].kind) == (-2 * SECOND, "process.boot")
     assert (world.trace[-1].t_ns, world.trace[-1].kind) == (0, "event")
