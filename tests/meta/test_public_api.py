@@ -90,7 +90,8 @@ def find_omissions(value: Any) -> list[str]:
     return omissions
 
 
-@pytest.mark.parametrize("module", PUBLIC_MODULES)
+# `simswarm.records` exports only modules, whose classes `docs/trace-format.md` describes.
+@pytest.mark.parametrize("module", [name for name in PUBLIC_MODULES if name != "simswarm.records"])
 def test_public_docstrings_describe_arguments_results_and_exceptions(module):
     own = {
         name: value

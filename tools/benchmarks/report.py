@@ -140,6 +140,17 @@ def _sentence(machine: Mapping[str, str | int]) -> str:
     return f"{details[:1].upper()}{details[1:]}."
 
 
+def _round_figure(value: float) -> str:
+    """Format a measurement with two significant digits, because the rounds differ by more."""
+    return f"{float(f'{value:.2g}'):,g}"
+
+
+def _format_speed(row: JsonObject) -> str:
+    """Return the median of the simulated seconds per CPU second, and the range of the rounds."""
+    lowest, highest = _round_figure(min(row["spread"])), _round_figure(max(row["spread"]))
+    return f"{_round_figure(row['simulated_seconds_per_cpu_second'])} ({lowest} to {highest})"
+
+
 def _swarm_table(rows: Sequence[JsonObject]) -> str:
     head = (
         "swarm",
@@ -155,7 +166,7 @@ def _swarm_table(rows: Sequence[JsonObject]) -> str:
         [
             (
                 row["title"],
-                f"{row['simulated_seconds_per_cpu_second']:,.1f}",
+                _format_speed(row),
                 f"{row['events_per_simulated_second']:,.1f}",
                 f"{1e6 / row['events_per_cpu_second']:.1f}",
                 f"{row['bare_calls_per_event']:.0f}",
@@ -176,7 +187,7 @@ def _target_table(rows: Sequence[JsonObject]) -> str:
                 row["title"],
                 target["name"],
                 f"{target['target']:,g}",
-                f"{target['value']:,.1f}",
+                _round_figure(target["value"]),
                 "reached" if target["reached"] else "**falls short**",
             )
             for row in rows
