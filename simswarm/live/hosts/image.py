@@ -31,6 +31,7 @@ SOURCES = (
     "__init__.py",
     "extras.py",
     "interpreter.py",
+    "printable.py",
     "quoting.py",
     "files/__init__.py",
     "files/problems.py",

@@ -44,7 +44,7 @@ class _Remedy(NamedTuple):
     ending: str | None = None
     """None if the action is a whole sentence that names no service."""
     way_out: str = ""
-    """What would help instead, if the words only explain because the change is unsafe."""
+    """The change that would help, if the words only explain because the change is unsafe."""
 
 
 class _Advice(NamedTuple):
