@@ -105,9 +105,8 @@ print(counterexample.lock(), end="")
 # order can explain, each with its start and end. Every write has a value of its own, such as `2.1` for the first one of client 2.
 
 # %%
-print(
-    counterexample.invariants[0].violations[0].message.replace("; ", "\n").replace(": ", ":\n", 1)
-)
+violation = counterexample.result["hunt"]["message"]
+print(violation.replace(": ", ":\n", 1).replace("; ", "\n"))
 
 # %% [markdown]
 # The run's elections show the cause:
