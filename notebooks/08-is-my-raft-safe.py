@@ -109,7 +109,7 @@ violation = counterexample.result["hunt"]["message"]
 print(violation.replace(": ", ":\n", 1).replace("; ", "\n"))
 
 # %% [markdown]
-# The run's elections show the cause:
+# The probe is the test's own last read, and it misses a write that was acknowledged. The run's elections show the cause:
 
 # %%
 elections = counterexample.result["raft"]["leader_changes"]
