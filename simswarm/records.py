@@ -18,8 +18,10 @@ from simswarm.swarm.base.trace import (
     scenario,
     traffic,
 )
+from simswarm.swarm.base.trace.record import TraceRecord
 
 __all__ = [
+    "TraceRecord",
     "committed",
     "consensus",
     "containers",

@@ -90,8 +90,7 @@ def find_omissions(value: Any) -> list[str]:
     return omissions
 
 
-# `simswarm.records` exports only modules, whose classes `docs/trace-format.md` describes.
-@pytest.mark.parametrize("module", [name for name in PUBLIC_MODULES if name != "simswarm.records"])
+@pytest.mark.parametrize("module", PUBLIC_MODULES)
 def test_public_docstrings_describe_arguments_results_and_exceptions(module):
     own = {
         name: value

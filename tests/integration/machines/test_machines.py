@@ -54,7 +54,7 @@ def test_a_patched_machine_boots():
     run = played(
         "events: [{at: 1s, patch: {target: w1, down: 2s}}]", {"cluster.nodes.w1.boot": "9s"}
     )
-    (power,) = (record for record in run.trace if record.isinstance(record, PowerSwitched))
+    (power,) = (record for record in run.trace if isinstance(record, PowerSwitched))
     assert starts(run) == [pytest.approx(power.t + 9)]
 
 

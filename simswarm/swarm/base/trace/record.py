@@ -103,7 +103,7 @@ class TraceRecord(
         return reason + suggest_name(name, declared)
 
     def line(self) -> bytes:
-        """Serialize the record as one line of JSON, without a trailing newline.
+        """Return the record as one line of JSON, without a trailing newline.
 
         The timestamp `t` is written in seconds, with nine decimal places.
         """
