@@ -144,6 +144,40 @@ def test_a_socket_proxy_must_run_on_a_manager(role: str, failures: str) -> None:
     assert measure(load(build(proxy, app(NAMED), services={"api": socket_proxy}))) == failures
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("host", "events", "verdict"),
+    [
+        ("m2", [], "pass"),
+        ("m3", [{"at": "0s", "crash": "m2"}], "pass"),
+        ("M2", [{"at": "0s", "crash": "m2"}], "fail"),
+        ("10.20.0.12", [{"at": "0s", "crash": "m2"}], "fail"),
+        ("m2", [{"at": "0s", "partition": [["m2"]]}], "fail"),
+    ],
+)
+def test_an_endpoint_that_names_a_node_asks_that_node(
+    host: str, events: list[dict[str, Any]], verdict: str
+) -> None:
+    place = {"placement": {"constraints": ["node.hostname == w1"]}}
+    command = [SWARM, f"{SWARM}.endpoint=tcp://{host}:2375", f"{SWARM}.refreshSeconds=2"]
+    proxy = {"image": "traefik:v3.6", "command": command, "ports": ["80:80"], "deploy": place}
+    backend = {"image": "app:1", "deploy": place | {"labels": [PORT]}}
+    flow = {"to": "app", "through": "proxy", "rate": "1/s", "entry": ["w1"], "timeout": "2s"}
+    scenario = {
+        "simswarm": 1,
+        "begin": "converged",
+        "cluster": {"managers": 3, "workers": 1},
+        "stack": {"services": {"proxy": proxy, "app": backend}},
+        "traffic": [flow],
+        "events": [*events, {"at": "15s", "update": {"service": "app", "force": True}}],
+        "until": "40s",
+        "expect": [
+            {"availability": {"service": "app", "failed_requests": 0, "during": "30s..35s"}}
+        ],
+    }
+    assert play(load(scenario)).verdict == verdict
+
+
 @pytest.mark.parametrize(
     ("proxy", "applications", "failures", "codes"),
     [
