@@ -197,7 +197,7 @@ def test_a_database_that_is_never_restarted_fails_instead_of_keeping_its_data():
     deploy = {"restart_policy": {"condition": "none"}}
     db = {"image": "mysql:8", "volumes": ["/srv/db:/var/lib/mysql"], "deploy": deploy}
     init_services({"db": db})
-    assert list_verdicts(SCENARIO) == {"db stays up": "fail", "converged": "fail"}
+    assert list_verdicts(SCENARIO) == {"db recovers": "undecided", "converged": "fail"}
 
 
 def test_one_off_commands_are_listed_and_not_expected_to_keep_data():
@@ -217,7 +217,7 @@ def test_one_off_commands_are_listed_and_not_expected_to_keep_data():
     )
     assert scenario.one_shot == ("greet", "owner")
     assert "# one_shot: [greet, owner, worker]" in SCENARIO.read_text()
-    expected = {"app keeps its data": "pass", "app stays up": "fail", "converged": "pass"}
+    expected = {"app keeps its data": "pass", "app recovers": "pass", "converged": "pass"}
     assert list_verdicts(SCENARIO) == expected
 
 
@@ -240,9 +240,8 @@ def init_first_answer(name):
     ("stack", "failures"),
     [
         ("behind-a-proxy", ["site stays up"]),
-        ("database-without-volume", ["db keeps its data", "web served after outage-db"]),
+        ("database-without-volume", ["db keeps its data"]),
         ("single-api", ["web served after outage-api"]),
-        ("unknown-caller", ["db stays up"]),
     ],
 )
 def test_the_loss_of_a_service_that_clients_may_need_fails(stack, failures):
@@ -253,6 +252,43 @@ def test_the_loss_of_a_service_that_clients_may_need_fails(stack, failures):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("stack", ["unknown-caller", "well-built"])
+def test_a_pass_names_the_outages_that_no_setting_avoids(stack, capsys):
+    init_first_answer(stack)
+    assert run(["run", str(SCENARIO), "--seed", "1"]) == 0
+    report = capsys.readouterr().out
+    assert "accepted: db down for" in report
+    assert report.count("Outages of db are accepted") == 1
+
+
+PINNED = {"placement": {"constraints": ["node.hostname == w1"]}}
+DATABASE = {"image": "postgres:16", "volumes": ["/srv/db:/var/lib/postgresql/data"]}
+
+
+@pytest.mark.parametrize(
+    ("callee", "hosts", "accepted"),
+    [
+        (DATABASE, "a1:1", ("a1",)),
+        (DATABASE | {"deploy": {"mode": "global"}}, "a1:1", ()),
+        (DATABASE, "a1:1,a2:1", ()),
+        ({"image": "api:1"}, "a1:1", ()),
+        ({"image": "api:1", "deploy": PINNED | {"replicas": 2}}, "a1:1", ("a1",)),
+    ],
+)
+def test_only_outages_that_no_second_replica_avoids_are_accepted(callee, hosts, accepted):
+    web = {"image": "web:1", "ports": ["80:80"], "environment": {"HOSTS": hosts}}
+    scenario = init_services({"web": web, "a1": callee, "a2": callee})
+    checks = [entry.availability for entry in scenario.expect if entry.availability]
+    assert {check.unless_down for check in checks if check.flow} == {accepted}
+
+
+@pytest.mark.slow
+def test_a_late_election_does_not_fail_a_stack_with_a_long_monitor_period():
+    init_first_answer("long-monitor")
+    assert simswarm.run(SCENARIO, seed=2).verdict == "pass"
+
+
+@pytest.mark.slow
 def test_a_redundant_stack_passes_with_nearly_every_seed():
     init_first_answer("redundant")
     verdicts = [simswarm.run(SCENARIO, seed=seed).verdict for seed in range(1, 11)]
@@ -260,13 +296,13 @@ def test_a_redundant_stack_passes_with_nearly_every_seed():
 
 
 @pytest.mark.slow
-def test_the_report_on_eight_services_is_short_and_has_both_hints(capsys):
+def test_the_report_on_eight_services_is_short_and_has_one_hint_for_both_databases(capsys):
     init_first_answer("eight-services")
     capsys.readouterr()
     assert run(["run", str(SCENARIO)]) == 1
     lines = capsys.readouterr().out.splitlines()
     assert len(lines) <= 150
-    assert ["db0 and db1" in line for line in lines if line.startswith("  hint  ")] == [True, True]
+    assert ["db0 and db1" in line for line in lines if line.startswith("  hint  ")] == [True]
 
 
 LABELS = {"labels": ["traefik.enable=true"]}

@@ -174,6 +174,7 @@ def _generate_expectations(random: Random, scenario: Document) -> list[Document]
     bound = random.choice(["at_least", "at_most", "exactly"])
     downtime = random.choice(["5s", "30s", "2m"])
     state = random.choice(["completed", "completed", "paused", "rollback_completed"])
+    accepted = {"unless_down": random.choice([["db"], ["db"], ["db", "web"]])}
     expectations = [
         {"converged": deadline()},
         {"converged": {"service": "web", **deadline()}},
@@ -184,6 +185,7 @@ def _generate_expectations(random: Random, scenario: Document) -> list[Document]
         {"placement": {"service": random.choice(["db", "web"]), "never": ["w1"], **timing()}},
         {"availability": {"service": "web", "min": random.choice([1, "60%"]), **window()}},
         {"availability": {"service": "web", "max_downtime": downtime, **window()}},
+        {"availability": {"service": "web", "max_downtime": downtime, **accepted, **window()}},
         {"data_kept": {"service": "db"}},
         {"update": {"service": "web", "state": state, **deadline()}},
         {"raft": {"leader_changes": random.choice([0, 1]), "committed_lost": 0, **window()}},
@@ -199,5 +201,6 @@ def _generate_expectations(random: Random, scenario: Document) -> list[Document]
         expectations += [
             {"availability": {"service": "web", "failed_requests": 0, **window()}},
             {"availability": {"service": "web", "failed_requests": "10%", "during": minute}},
+            {"availability": {"service": "web", "failed_requests": 0, **accepted, **window()}},
         ]
     return expectations

@@ -25,6 +25,8 @@ from simswarm.swarm.base.words import plural
 
 _BEGIN_FAILED = "`begin: converged` failed"
 _TARGETS = "a fault can target `leader` or `random(running(SERVICE))`"
+_QUOTED = ("no-quorum", "accepted-outages")
+"""The remarks of a run that a sweep repeats word for word, by code."""
 _SUMMARIES = {
     "stalled-store": "the leader's store stalled",
     "memory-leak": "a memory leak would have killed a container after the end",
@@ -99,7 +101,7 @@ def describe_run(run: Run) -> list[str]:
     notes = [f"{premise.name} didn't go as written" for premise in run.unmet_premises[:1]]
     if find_begin_failure(run.result) is not None:
         notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
-    notes += [remark.message for remark in run.remarks if remark.code == "no-quorum"]
+    notes += [remark.message for remark in run.remarks if remark.code in _QUOTED]
     codes = {remark.code for remark in run.remarks}
     notes += [summary for code, summary in _SUMMARIES.items() if code in codes]
     for result in run.expectations:

@@ -56,7 +56,7 @@ def test_the_report_names_the_lost_task_its_node_and_the_quirk(capsys):
     wait = f"waits for {task} on w2, which is down"
     assert f"web completed  still updating: {wait}\n" in output
     assert f"\n        known Docker behavior: {LOST}" in output
-    assert "hint" not in output
+    assert "hint  The cause is a Docker quirk: update awaits lost task.\n" in output
     assert result.expectations[1].message.endswith(f"within 120 s; {wait}")
     assert [entry["quirks"] for entry in result.result["expectations"]] == [[LOST], [LOST]]
 

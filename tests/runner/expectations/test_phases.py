@@ -90,8 +90,8 @@ def test_an_assumed_time_is_called_an_assumption():
     assert 'an assumption: measure it, and set `images["web:1"].pull` (now 2s)' in hint
 
 
-def test_no_hint_is_given_if_no_phase_can_save_the_deadline():
-    assert find_hint(run(CRASH, within=1)) is None
+def test_no_setting_is_ordered_if_no_phase_can_save_the_deadline():
+    assert find_hint(run(CRASH, within=1)).startswith("No single setting")
 
 
 def test_a_crash_loop_has_phases_but_no_hint():

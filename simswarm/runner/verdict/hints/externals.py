@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from simswarm.runner.initial_stacks import NOT_FOUND
 from simswarm.runner.verdict.hints.failure import Failure
-from simswarm.runner.verdict.hints.wording import fits_in_hint, list_briefly
+from simswarm.runner.verdict.hints.wording import list_briefly
 from simswarm.scenario.loading.externals import find_missing_resources
 from simswarm.scenario.loading.write import format_flow_style
 
@@ -24,5 +24,4 @@ def advise_on_external_resources(failure: Failure) -> Iterator[str]:
     if any(name in error for name in names for error in errors):
         verb = "is" if len(names) == 1 else "are"
         yield f"{list_briefly(map(repr, names))} {verb} external, and never created."
-        keys = f"Add to the scenario: cluster: {format_flow_style({'existing': missing})}"
-        yield keys if fits_in_hint(keys) else "`simswarm check` lists them for `cluster.existing`."
+        yield f"Add to the scenario: cluster: {format_flow_style({'existing': missing})}"

@@ -7,12 +7,13 @@ from collections.abc import Iterator
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.waiting import get_duration_upper_bound
 from simswarm.runner.verdict.hints.failure import Failure
+from simswarm.runner.verdict.hints.wording import Order, Statement
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
 from simswarm.swarm.base.trace.committed import UpdateStateChanged
 
 
-def advise_on_missing_rollbacks(failure: Failure) -> Iterator[str]:
+def advise_on_missing_rollbacks(failure: Failure) -> Iterator[Statement]:
     """Yield the advice for each such service that has made an expectation fail."""
     scenario = failure.run.scenario
     updates = (expectation.update for expectation in scenario.expect)
@@ -36,7 +37,8 @@ def advise_on_missing_rollbacks(failure: Failure) -> Iterator[str]:
         if not failure.depends_on(name):
             continue
         if failure.assess(service).may_roll_back:
-            yield f"{cause} To roll back instead, set {keys} under `deploy` of {name}."
+            yield cause
+            yield Order(f"To roll back instead, set {keys} under `deploy` of ", name, ".")
         else:
             yield f"{cause} Rolling back is unsafe: the old version might damage the new data."
             yield "No setting helps; only a corrected release would."

@@ -1,4 +1,4 @@
-"""Advises on a task that Swarm no longer replaces, because it has reached `max_attempts`."""
+"""Advises on a task that Swarm no longer replaces, because of its restart policy."""
 
 from __future__ import annotations
 
@@ -7,32 +7,50 @@ from collections.abc import Iterator
 
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.verdict.hints.failure import Failure
-from simswarm.runner.verdict.hints.wording import refer_to_audit
+from simswarm.runner.verdict.hints.wording import (
+    Order,
+    Statement,
+    postpone_task_change,
+    refer_to_audit,
+)
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.scenario.safe_changes import MAX_TESTED_ATTEMPTS
 from simswarm.swarm.manager.orchestrator.restart import get_slot_key
 from simswarm.swarm.manager.orchestrator.tasks import SlotKey
 from simswarm.swarm.model.objects import Task, TaskState
+from simswarm.swarm.model.specs import RestartCondition
 
 
-def advise_on_restart_limits(failure: Failure) -> Iterator[str]:
+def advise_on_restart_limits(failure: Failure) -> Iterator[Statement]:
     """Yield the advice for each such service that has made an expectation fail."""
     scenario = failure.run.scenario
     for name, service in failure.committed.services_by_name.items():
         spec = service.service.spec
         policy = spec.task.restart
-        if policy is None or not policy.max_attempts or service.is_job:
+        if policy is None or service.is_job or not failure.depends_on(name):
             continue
-        if not (failure.depends_on(name) and _has_given_up(service, policy.max_attempts)):
+        exits = forecast_service(spec, scenario).exit_code is not None
+        if policy.condition == RestartCondition.NONE:
+            if not exits and _has_given_up(service, 0):
+                yield f"The restart condition of {name} is `none`, so Swarm replaces no task."
+                if failure.may_leave_data(service):
+                    yield from postpone_task_change(name, scenario)
+                else:
+                    keys = "`restart_policy: {condition: any}`"
+                    yield Order(f"Set {keys} under `deploy` of ", name, ".")
+            continue
+        if not (policy.max_attempts and _has_given_up(service, policy.max_attempts)):
             continue
         limit = f"`restart_policy.max_attempts` ({policy.max_attempts})"
         yield f"Swarm has given up on a task of {name}, which reached {limit}."
-        if forecast_service(spec, scenario).exit_code is not None:
+        if exits:
             yield "No setting helps; only a program that keeps running would."
             continue
         yield "Without that limit, Swarm keeps trying until the cause of the failures is gone."
+        if failure.may_leave_data(service):
+            yield from postpone_task_change(name, scenario)
         # The exits that the audit injects may not use up the attempts within a window.
-        if not policy.window and policy.max_attempts <= MAX_TESTED_ATTEMPTS:
+        elif not policy.window and policy.max_attempts <= MAX_TESTED_ATTEMPTS:
             yield refer_to_audit(scenario)
 
 
