@@ -1,9 +1,10 @@
 """Obey the hints for numbered scenarios that fail, and count those that then pass.
 
     python -m tests.advice stateless|any|referrals [--failures 100] [--first 0]
+    python -m tests.advice journeys [--stacks 30] [--first 0] [--out DIR]
 
 `referrals` follows the hints that name `audit`. A violation is printed with its scenario, which
-`simswarm run` accepts as it is.
+`simswarm run` accepts as it is. `journeys` goes from `simswarm init` to a pass for numbered stacks.
 """
 
 from __future__ import annotations
@@ -11,11 +12,17 @@ from __future__ import annotations
 import argparse
 import json
 import sys
+import time
 from itertools import islice
+from pathlib import Path
+from random import Random
+from tempfile import TemporaryDirectory
 
+from tests.advice.journeys import MAX_RUNS, Journey, follow_hints, is_good_enough
 from tests.advice.obeying import obey_numbered_failures
 from tests.advice.referrals import follow_numbered_referrals
 from tests.advice.scenarios import generate_any_scenario, generate_stateless_release
+from tests.advice.stacks import generate_stack
 
 GENERATORS = {"stateless": generate_stateless_release, "any": generate_any_scenario}
 
@@ -24,10 +31,16 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("kind", choices=[*GENERATORS, "referrals"])
+    parser.add_argument("kind", choices=[*GENERATORS, "referrals", "journeys"])
     parser.add_argument("--failures", type=int, default=100, help="number of failing scenarios")
     parser.add_argument("--first", type=int, default=0, help="number of the first scenario")
+    parser.add_argument("--stacks", type=int, default=30, help="number of journeys")
+    parser.add_argument("--out", type=Path, help="directory that keeps the files of each journey")
     options = parser.parse_args()
+    if options.kind == "journeys":
+        with TemporaryDirectory() as temporary:
+            numbers = range(options.first, options.first + options.stacks)
+            return count_passing_journeys(numbers, options.out or Path(temporary))
     if options.kind == "referrals":
         return count_helpful_referrals(options.first, options.failures)
     failures = obey_numbered_failures(GENERATORS[options.kind], options.first)
@@ -52,6 +65,36 @@ def count_helpful_referrals(first: int, count: int) -> int:
         helpful += has_helped
     print(f"{helpful} of {count} referrals lead to a fix")
     return 0 if helpful >= 0.9 * count else 1
+
+
+def count_passing_journeys(numbers: range, out: Path) -> int:
+    journeys = []
+    for number in numbers:
+        directory = out / str(number)
+        directory.mkdir(parents=True)
+        started = time.process_time()
+        journey = follow_hints(generate_stack(Random(number)), directory)
+        print(f"{number} ({time.process_time() - started:.0f} s) {describe(journey)}", flush=True)
+        for violation in journey.violations:
+            print(f"  {violation}", flush=True)
+        journeys.append(journey)
+    passes = sum(journey.failure is None for journey in journeys)
+    lucky = sum(journey.further_failure is not None for journey in journeys)
+    violations = sum(len(journey.violations) for journey in journeys)
+    print(
+        f"{passes} of {len(journeys)} pass within {MAX_RUNS} runs; {lucky} of them not with "
+        f"further seeds; {violations} violations"
+    )
+    return 0 if is_good_enough(journeys) and not violations else 1
+
+
+def describe(journey: Journey) -> str:
+    runs = f"run {journey.runs} (obeyed: {', '.join(journey.obeyed) or 'nothing'})"
+    if journey.failure:
+        return f"doesn't pass in {runs}: {journey.failure}"
+    if journey.further_failure:
+        return f"passes in {runs}, but not with a further seed: {journey.further_failure}"
+    return f"passes in {runs}"
 
 
 if __name__ == "__main__":

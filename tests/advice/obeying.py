@@ -15,7 +15,9 @@ from simswarm.report.wrapping import wrap_line
 from tests.advice.scenarios import Scenario, add_further_release
 
 MAX_ROUNDS = 4
-_ORDER = re.compile(r"(?<=`)(?!unless_down)(?:\w+: [^`]+|traefik\.[\w.]+=true)(?=`)|named volume at /\w+")
+_ORDER = re.compile(
+    r"(?<=`)(?!unless_down)(?:\w+: [^`]+|traefik\.[\w.]+=true)(?=`)|named volume at /\w+"
+)
 
 
 class Outcome(NamedTuple):

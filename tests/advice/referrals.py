@@ -16,7 +16,7 @@ from simswarm.analysis.audit.report import Report
 from tests.advice.obeying import list_hints
 from tests.advice.scenarios import Scenario, generate_any_scenario, generate_lasting_failure
 
-_RESTORE = re.compile(r"restore it into a (?:named volume|volume at (\S+)) on a pinned node")
+RESTORE_STEP = re.compile(r"restore it into a (?:named volume|volume at (\S+)) on a pinned node")
 
 
 def follow_numbered_referrals(first: int = 0) -> Iterator[tuple[int, Scenario, bool]]:
@@ -44,7 +44,7 @@ def audit(scenario: Scenario) -> Report:
 def obey_audit(scenario: Scenario, report: Report) -> Scenario:
     """Return a copy of a scenario with the audit's fixes, and its manual steps for data."""
     for entry in report.entries:
-        if step := _RESTORE.search(entry.advice):
+        if step := RESTORE_STEP.search(entry.advice):
             pin = {"placement": {"constraints": ["node.hostname == w1"]}}
             keys = {"volumes": [f"data:{step[1] or '/data'}"], "deploy": pin}
             scenario = deep_merge(scenario, {"stack": {"services": {"web": keys}}})
