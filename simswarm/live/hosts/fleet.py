@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
 from types import NoneType
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from simswarm.live.hosts.host import Host
 from simswarm.live.hosts.links import Links
@@ -55,7 +55,7 @@ class Fleet:
         self.clock_precision: Duration = 0
         """The largest possible error of a host's time, in all checks so far."""
         self._bridge_addresses: dict[str, str] = {}
-        self._pending: list[Future[object]] = []
+        self._pending: dict[Future[object], commands.Command] = {}
         """The pending responses to commands that were sent without waiting."""
         with contextlib.ExitStack() as resources:
             self._connect(label, resources)
@@ -155,7 +155,19 @@ class Fleet:
 
     def tell(self, name: str, command: commands.Command) -> None:
         """Send a command to a host without waiting; a failure is raised later by `check`."""
-        self._pending.append(self.hosts[name].ask(command, object))
+        self._pending[self.hosts[name].ask(command, object)] = command
+
+    def request_receipts(self) -> list[Future[Any]]:
+        """Return futures that complete once the hosts have begun all commands sent so far.
+
+        A host reads its commands in order. Signals and link faults must also have taken effect.
+        """
+        immediate = [
+            response
+            for response, command in self._pending.items()
+            if isinstance(command, commands.Signal | commands.UseFaults)
+        ]
+        return immediate + [host.ask(commands.ReadClock(), object) for host in self.hosts.values()]
 
     def check(self, now: Instant, longest_silence: Duration) -> None:
         """Check that all hosts are responsive, and that no command sent with `tell` has failed.
@@ -167,7 +179,7 @@ class Fleet:
             self.clock_precision = max(self.clock_precision, host.machine.clock.precision)
             host.check(now, longest_silence)
         for response in [response for response in self._pending if response.done()]:
-            self._pending.remove(response)
+            del self._pending[response]
             response.result()
 
     def apply_faults(self, faults: NetworkFaults) -> None:
