@@ -15,8 +15,10 @@ from typing import Literal, get_args
 from simswarm.live.compare.evaluation import MIN_SEEDS, NOT_SEEN, Row, compare, format_value
 from simswarm.live.compare.phases import format_phase_title
 from simswarm.live.compare.tolerances import TIMER
+from simswarm.live.docker_swarm.polling import PERIOD
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.swarm.base.time import SECOND
 
 Kind = Literal["invariant", "step", "words", "count", "timer", "order", "gossip"]
 """The kinds of differences, in descending order of importance."""
@@ -124,6 +126,8 @@ def _find_inconclusive_reason(row: Row) -> str:
     """Return why a timer's deviation is inconclusive, or "" if there is no such doubt."""
     drawn = [float(value) for value in row.drawn if value is not None]
     real = [float(value) for value in row.recorded if value is not None]
+    if row.name.what == "replacement had to wait" and max([0, *real, *drawn]) < PERIOD / SECOND:
+        return ""  # So short a wait can begin and end between two polls.
     if not real:
         return "this delay occurred in no real run" if len(drawn) == len(row.drawn) else ""
     if not drawn:
