@@ -15,7 +15,6 @@ from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.time import MILLISECOND, Duration
-from simswarm.swarm.node.networks import INGRESS
 from simswarm.worlds.live.guest.commands import UseSwarmView
 from simswarm.worlds.live.stub.role import SwarmView
 from simswarm.worlds.sim.traffic.routing import Address
@@ -75,7 +74,7 @@ class Outlooks:
             network.network_id
             for task in tasks
             for network in task.networks
-            if network.name != INGRESS
+            if not network.is_ingress
         ]
         discovery = self._directory.create_discovery(service, node, networks)
         if discovery is None or all(discovery.list_poll_failures()):

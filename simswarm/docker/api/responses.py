@@ -106,6 +106,7 @@ def read_task(item: JsonObject, service_name: str) -> objects.Task:
             (attachment["Network"].get("DriverState") or {}).get("Name", ""),
             tuple(attachment.get("Addresses") or ()),
             aliases.get(attachment["Network"]["ID"], ()),
+            attachment["Network"]["Spec"].get("Ingress", False),
         )
         for attachment in item.get("NetworksAttachments") or ()
     )

@@ -24,6 +24,7 @@ from simswarm.docker.units import format_api_timestamp
 from simswarm.docker.values import parse_size
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.json_types import JsonObject
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
@@ -52,6 +53,8 @@ from simswarm.swarm.model.specs import (
     TaskSpec,
     UpdateConfig,
 )
+
+FIRST_EPHEMERAL_PORT = 32768
 
 
 def service_to_json(
@@ -331,6 +334,18 @@ def _endpoint_to_json(service: Service) -> JsonObject:
     }
 
 
+def list_host_ports(task: Task | None) -> list[Port]:
+    """Return the host-mode ports that a running task publishes on its node."""
+    if task is None or task.endpoint is None or task.status.state is not TaskState.RUNNING:
+        return []
+    ephemeral = FIRST_EPHEMERAL_PORT + int(task.id, 36) % 20_000
+    return [
+        replace(port, name="", published=port.published or ephemeral + index)
+        for index, port in enumerate(task.endpoint.ports)
+        if port.mode == "host"
+    ]
+
+
 def port_to_json(port: Port) -> JsonObject:
     """Convert a published port to API JSON."""
     return {
@@ -386,7 +401,8 @@ def task_to_json(
             "PID": status.container.pid,
             "ExitCode": status.container.exit_code or 0,
         }
-    result["Status"]["PortStatus"] = {}
+    ports = [port_to_json(port) for port in list_host_ports(task) for _ in ("IPv4", "IPv6")]
+    result["Status"]["PortStatus"] = omit_empty(Ports=ports)
     result["DesiredState"] = STATE_NAMES[task.desired_state]
     if task.generic:
         result["GenericResources"] = [
@@ -424,7 +440,8 @@ def attachments_to_json(task: Task) -> JsonObject:
             {
                 "Network": {
                     "ID": network.network_id,
-                    "Spec": {"Name": network.name, "Scope": "swarm"},
+                    "Spec": {"Name": network.name, "Scope": "swarm"}
+                    | omit_empty(Ingress=network.is_ingress),
                 },
                 **omit_empty(Addresses=list(network.addresses)),
             }

@@ -14,7 +14,6 @@ from simswarm.swarm.base.trace.faults import ProcessCrashed
 from simswarm.swarm.base.trace.gossip import MemberStateChanged, ServiceRecordChanged
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.traffic import RequestFailed
-from simswarm.swarm.node.networks import INGRESS
 
 BY_LABEL = "*"
 """The dictionary key for requests that are addressed to a label selector.
@@ -62,7 +61,7 @@ def extract_network_observations(
     found = Networks(died=knowledge.ended)
     had_address: set[tuple[str, str]] = set()
     for task in knowledge.tasks.values():
-        if task.network != INGRESS and task.id not in found.listed:  # ingress has no names
+        if not task.is_ingress and task.id not in found.listed:  # ingress has no names
             found.listed[task.id] = task.listed
             found.watched.setdefault(task.service, {}).update(knowledge.attached[task.network])
     failed: dict[str, list[float]] = {}

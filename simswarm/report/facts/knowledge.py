@@ -70,6 +70,7 @@ class ListedTask:
     service: str
     network: str
     node: str
+    is_ingress: bool
     listed: dict[str, Periods] = field(default_factory=dict)
     """Maps each node to the intervals in which it had a service discovery entry for this task."""
 
@@ -98,7 +99,9 @@ class TaskListings:
     def _add_listing(self, span: MemorySpan[ServiceRecordChanged]) -> None:
         record = span.record
         # A task's own node lists it first.
-        new = ListedTask(record.task, record.name, record.service, record.network, record.node)
+        new = ListedTask(
+            record.task, record.name, record.service, record.network, record.node, record.ingress
+        )
         listed = self.tasks.setdefault((record.network, record.task), new).listed
         listed.setdefault(record.node, Periods()).add_span(span)
 

@@ -23,7 +23,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.gossip.networkdb import Key
 from simswarm.swarm.model.networks import Attachment
 from simswarm.swarm.model.objects import Node, NodeState, Task
-from simswarm.swarm.node.networks import CLIENT, INGRESS, NodeNetworks
+from simswarm.swarm.node.networks import CLIENT, NodeNetworks
 
 NAME = "on {}, {} is {}"
 REVERSE = "on {}, {} has the name {}"
@@ -145,7 +145,7 @@ def build_task_facts(task: Task, attachment: Attachment) -> Iterator[Fact]:
     address = get_ip_address(attachment)
     if virtual_ip := get_virtual_ip(task, network):
         yield Fact(BACKEND, network, virtual_ip, address)
-    if attachment.name == INGRESS:
+    if attachment.is_ingress:
         for port in get_ingress_ports(task):
             yield Fact(OPEN_PORT, network, port)
             yield Fact(PORT_BACKEND, network, port, address)

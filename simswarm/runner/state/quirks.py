@@ -1,6 +1,6 @@
 """Lists the known bugs and limitations of Docker that simswarm reproduces.
 
-A missed deadline names the quirk that caused it, and `tests/oracles/` exempts all of them.
+A missed deadline or the story names the quirk that caused it, and `tests/oracles/` tolerates all.
 """
 
 from enum import Enum
@@ -153,6 +153,11 @@ class Quirk(Enum):
     )
 
     # tasks and nodes
+    FROZEN_MANAGER_TAKES_NODES_DOWN = (
+        "A leader that resumes after a freeze marks the nodes down whose heartbeats it should have "
+        "handled meanwhile, and replaces their tasks.",
+        "swarmkit manager/dispatcher/dispatcher.go (markNodeNotReady), heartbeat/heartbeat.go",
+    )
     START_BEFORE_SECRETS = (
         "After a reboot, a node may start a task before it has received the task's secrets and "
         "configs again, so the task fails.",

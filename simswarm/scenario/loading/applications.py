@@ -28,7 +28,6 @@ from simswarm.scenario.programs.inference import (
 )
 from simswarm.scenario.programs.reachability import find_unreachable_hosts
 from simswarm.scenario.programs.services import KnownService, Services
-from simswarm.swarm.node.networks import INGRESS
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 
 COMMON_NETWORK_HINT = "attach both services to a common network"
@@ -186,9 +185,10 @@ def _find_unknown_names(scenario: Scenario, services: Services) -> Iterator[_App
 
 def _find_unknown_networks(scenario: Scenario, services: Services) -> Iterator[_ApplicationProblem]:
     networks = sorted({network for service in services for network in service.names})
+    ingress = [service.ingress for service in services]
     for name, application in scenario.applications.items():
         wanted = application.resolve and application.resolve.network
-        if wanted and not services.match_network(wanted, [*networks, INGRESS, ANY_NETWORK]):
+        if wanted and not services.match_network(wanted, [*networks, *ingress, ANY_NETWORK]):
             hint = (
                 did_you_mean(wanted, networks) or f"one of: {', '.join([*networks, ANY_NETWORK])}"
             )

@@ -6,9 +6,13 @@ from dataclasses import dataclass
 from ipaddress import ip_address, ip_interface
 
 from simswarm.serve.daemons import LocalContainer
-from simswarm.serve.endpoints.network_views import get_endpoints, get_local_networks
+from simswarm.serve.endpoints.network_views import (
+    find_container_task,
+    get_endpoints,
+    get_local_networks,
+)
 from simswarm.serve.request import ApiRequest
-from simswarm.swarm.node.networks import INGRESS, NodeNetworks
+from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.worlds.dns_names import list_lookups
 from simswarm.worlds.sim.machine.containers import Container
 from simswarm.worlds.sim.machine.shell import UnknownCommand
@@ -65,10 +69,12 @@ class ContainerResolver:
     def _get_networks(self) -> dict[str, str]:
         """Return the ids of the container's networks that have service discovery, by name."""
         endpoints = get_endpoints(self._request, self._container)
+        task = find_container_task(self._request, self._container)
+        ingress = [item.name for item in task.networks if item.is_ingress] if task else []
         return {
             network: endpoint["NetworkID"]
             for network, endpoint in endpoints.items()
-            if network not in (INGRESS, "bridge")
+            if network not in (*ingress, "bridge")
         }
 
     def _list_tables(self, network_id: str) -> list[NodeNetworks]:

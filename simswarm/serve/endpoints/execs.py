@@ -16,6 +16,7 @@ from simswarm.serve.streams import STDERR, STDOUT, Chunks, RawStream, frame
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.sim.machine.containers import KILLED
+from simswarm.worlds.sim.machine.engine import SIMULATED_PID
 from simswarm.worlds.sim.machine.shell import Output, Shell, UnknownCommand
 
 MAX_STORED_EXECS = 1000
@@ -45,6 +46,7 @@ def _find_exec(request: ApiRequest) -> JsonObject:
 async def _inspect_exec(request: ApiRequest) -> JsonObject:
     instance = _find_exec(request)
     command = {"entrypoint": instance["Cmd"][0], "arguments": instance["Cmd"][1:]}
+    has_started = instance["Running"] or instance["ExitCode"] is not None
     return {
         "ID": request.ref,
         **{key: instance[key] for key in ("Running", "ExitCode", "ContainerID")},
@@ -52,7 +54,7 @@ async def _inspect_exec(request: ApiRequest) -> JsonObject:
         **{f"Open{name}": instance[f"Attach{name}"] for name in ("Stdin", "Stderr", "Stdout")},
         "CanRemove": False,
         "DetachKeys": "",
-        "Pid": 0,
+        "Pid": SIMULATED_PID if has_started else 0,
     }
 
 

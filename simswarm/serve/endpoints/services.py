@@ -13,7 +13,7 @@ from starlette.responses import Response
 from simswarm.docker.api.bodies import decode
 from simswarm.docker.api.errors import ApiError, to_api_error
 from simswarm.docker.api.object_json import omit_empty
-from simswarm.docker.api.service_json import port_to_json, service_to_json, task_to_json
+from simswarm.docker.api.service_json import service_to_json, task_to_json
 from simswarm.docker.api.service_specs import (
     convert_service_spec,
     drop_unsupported_fields,
@@ -27,7 +27,6 @@ from simswarm.serve.endpoints.network_views import (
     PREDEFINED,
     attached_network_to_json,
     get_local_networks,
-    host_ports,
 )
 from simswarm.serve.endpoints.nodes import find_node
 from simswarm.serve.request import (
@@ -241,8 +240,6 @@ def _build_task_json(
         data["Status"].pop("ContainerStatus", None)
     for attachment in data.get("NetworksAttachments", ()):
         attachment["Network"] = networks.get(attachment["Network"]["ID"], attachment["Network"])
-    if ports := [port_to_json(port) for port in host_ports(task) for _ in ("IPv4", "IPv6")]:
-        data["Status"]["PortStatus"] = {"Ports": ports}
     volumes = [
         omit_empty(ID=volume.id, Source=volume.source, Target=volume.target)
         for volume in task.volumes

@@ -170,6 +170,12 @@ class StagedLoop(ControlLoop):
             self._waiting[stage] = None
             self._start_next_stage()
 
+    def add_first(self, stage: str) -> None:
+        """Queue a stage ahead of all that are waiting."""
+        if not self.closed:
+            self._waiting = {stage: None} | self._waiting
+            self._start_next_stage()
+
     def stop(self) -> None:
         """Drop all queued stages, because leadership is lost."""
         self.closed = True

@@ -118,6 +118,8 @@ class Attachment(Value, frozen=True):
     driver: str
     addresses: tuple[str, ...] = ()
     aliases: tuple[str, ...] = ()
+    is_ingress: bool = False
+    """True for the network of the routing mesh, which can have any name."""
 
     @property
     def has_service_dns(self) -> bool:

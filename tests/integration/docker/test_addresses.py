@@ -96,5 +96,33 @@ def test_a_refused_command_changes_no_address(machines):
     with pytest.raises(SimswarmError, match="already part of a swarm"):
         machines.docker("--host manager1 swarm init --advertise-addr 10.1.1.1")
     with pytest.raises(SimswarmError, match="advertise address must be a non-zero IP address"):
-        machines.docker(f"--host node10 {JOIN} --advertise-addr 0.0.0.0 manager1")
+        machines.docker("--host node10 swarm init --advertise-addr node10")
     assert machines.docker("info --format {{.Swarm.NodeAddr}}") == "192.168.99.100"
+
+
+@pytest.mark.parametrize("option", ["advertise-addr", "listen-addr", "data-path-addr"])
+def test_a_new_cluster_refuses_the_machines_own_name_as_an_address(machines, option):
+    with pytest.raises(SimswarmError, match="IP address or network interface"):
+        machines.docker(f"--host manager1 swarm init --force-new-cluster --{option} manager1")
+
+
+@pytest.mark.parametrize("option", ["listen-addr", "data-path-addr"])
+def test_join_refuses_a_name_in_the_other_address_options(machines, option):
+    with pytest.raises(SimswarmError, match="IP address or network interface"):
+        machines.docker(f"--host node10 {JOIN} --{option} node10 manager1")
+
+
+@pytest.mark.parametrize("address", ["node10:2400", "elsewhere", "0.0.0.0:2400"])
+def test_join_ignores_an_invalid_advertised_address_and_its_port(machines, address):
+    join = JOIN.replace("worker", "manager")
+    machines.docker(f"--host node10 {join} --advertise-addr {address} manager1")
+    machines.advance("1s")
+    shown = machines.docker("node inspect --format {{.ManagerStatus.Addr}} node10")
+    assert shown == "10.20.0.11:2377"
+
+
+@pytest.mark.parametrize("option", ["", "--token ''"])
+def test_the_manager_refuses_a_join_without_a_token(machines, option):
+    with pytest.raises(SimswarmError, match="A valid join token is necessary to join this cluster"):
+        machines.docker(f"--host node10 swarm join {option} manager1")
+    assert "as a worker" in machines.docker(f"--host node10 {JOIN} manager1")

@@ -287,3 +287,18 @@ def test_values_unknown_to_the_engine_restart_nothing():
         swarm.advance(10)
     (task,) = swarm.tasks("a_web")
     assert task.status.state.name == "RUNNING"
+
+
+def test_service_ps_shows_ports_in_host_mode():
+    swarm = Cluster(1, 0)
+    swarm.docker("service create -d --name web -p mode=host,published=81,target=80 -p 82:80 app")
+    swarm.advance("5s")
+    assert set(swarm.docker("service ps --format {{.Ports}} web").split(",")) == {"*:81->80/tcp"}
+
+
+def test_swarm_ca_prints_the_old_root_during_a_rotation():
+    swarm = Cluster(1, 1)
+    before = swarm.docker("swarm ca")
+    swarm.crash("w1")  # The rotation waits for this node.
+    swarm.docker("swarm ca --rotate --detach")
+    assert swarm.docker("swarm ca") == before

@@ -28,7 +28,7 @@ from simswarm.swarm.gossip.networkdb import Entry, Key
 from simswarm.swarm.model.networks import OVERLAY, Attachment
 from simswarm.swarm.model.objects import Node, Task, TaskState
 from simswarm.swarm.model.versions import Rules, get_version_rules
-from simswarm.swarm.node.networks import INGRESS, PEERS, NodeNetworks, PeerRow
+from simswarm.swarm.node.networks import PEERS, NodeNetworks, PeerRow
 from simswarm.swarm.store import Change, Updated
 from tests.oracles.base import RunContext
 from tests.oracles.network.disturbances import collect_gossip_tables
@@ -236,7 +236,7 @@ class ExpectedTables:
                     attachment.network_id,
                     task.service_id,
                     facts.get_virtual_ip(task, attachment.network_id),
-                    facts.get_ingress_ports(task) if attachment.name == INGRESS else (),
+                    facts.get_ingress_ports(task) if attachment.is_ingress else (),
                     tuple(map(str.lower, (task.service_name, *attachment.aliases))),
                 )
         return self._balancers.get((id, network))

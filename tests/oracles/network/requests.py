@@ -23,7 +23,7 @@ from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.model.objects import Task
 from simswarm.swarm.model.specs import Port, list_tcp_ports
-from simswarm.swarm.node.networks import INGRESS, NodeNetworks
+from simswarm.swarm.node.networks import NodeNetworks
 from simswarm.swarm.store import Change
 from simswarm.worlds.sim.traffic.exchange import Exchange, RequestContext, RequestSpec
 from simswarm.worlds.sim.traffic.requests import RequestOutcome
@@ -172,7 +172,7 @@ class RequestsSucceed(OutcomeCheck):
         service = task.service_name
         for attachment in get_overlay_attachments(task):
             network = attachment.network_id
-            if attachment.name == INGRESS:
+            if attachment.is_ingress:
                 for port in _list_request_ports(task, "ingress"):
                     yield network, PublishedPort(service, "ingress", port.published), True
                 continue

@@ -53,3 +53,13 @@ def test_a_leader_with_a_quorum_is_not_reported(event):
 def test_a_loss_of_the_quorum_that_the_trace_cannot_date_is_mentioned():
     line = list_leaderless_lines("link: {from: [m2, m3], to: m1, loss: 99.99%, oneway: true}")[0]
     assert "plus the time that m1 had no quorum" in line.text
+
+
+def test_the_moment_in_which_a_replaced_manager_joins_is_not_reported():
+    run = simswarm.run(
+        "simswarm: 1\ncluster: {managers: 2, workers: 0}\nuntil: 15s\nevents:\n"
+        "  - {at: 1s, demote: m2}\n"
+        "  - {at: 8s, crash: {target: m2, lose: disk}}\n"
+        "  - {at: 9s, join: {node: m2, role: manager}}\n"
+    )
+    assert not [line for line in run._story_lines() if line.text.startswith("no leader")]

@@ -1,4 +1,4 @@
-"""The documentation lists every quirk of Docker, and some check exempts each of them."""
+"""The documentation lists every quirk of Docker, and a check or the story refers to each of them."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ def test_every_scenario_that_the_page_names_exists():
         assert f"name: {name}" in (PAGE.parent / path).read_text().splitlines()
 
 
-def test_every_quirk_is_used_by_a_check():
+def test_every_quirk_is_exempted_by_a_check_or_named_by_the_story():
     modules = (ROOT / "tests" / "oracles").rglob("*.py")
     used = {name for path in modules for name in re.findall(r"\bQuirk\.(\w+)", path.read_text())}
+    story = "".join(path.read_text() for path in (ROOT / "simswarm/report/story").glob("*.py"))
+    labels = re.findall(r"known Docker behavior: ([a-z ]+)", story)
+    used |= {label.upper().replace(" ", "_") for label in labels}
     assert used == {quirk.name for quirk in Quirk}

@@ -190,7 +190,7 @@ def _update_swarm(settings: Settings, context: CommandContext) -> Script[str]:
 
 def _show_root_ca() -> Script[str]:
     root_ca = (yield from _get_cluster()).root_ca
-    if root_ca is None or root_ca.rotation is not None:
+    if root_ca is None:
         raise Refusal(_NO_CA)
     return root_ca.certificate.decode()
 
@@ -227,13 +227,13 @@ _NO_CA = "No CA information available"
 
 
 def _choose_endpoint(
-    options: AddressOptions, context: CommandContext
+    options: AddressOptions, context: CommandContext, *, joins: bool = False
 ) -> Script[tuple[str, Endpoint] | None]:
     """Return the connected machine and its new endpoint, or None if no address option is given."""
     if not any(options):
         return None
     name = (yield from _fetch_info()).name
-    return name, context.addresses.choose_endpoint(name, options)
+    return name, context.addresses.choose_endpoint(name, options, joins=joins)
 
 
 def _init_swarm(
@@ -338,7 +338,7 @@ class JoinCommand(Value, frozen=True):
         """Start the requests that join the node to a swarm."""
         is_placeholder = self.token.startswith("@")
         token = context.get_join_token(self.token[1:]) if is_placeholder else self.token
-        advertised = yield from _choose_endpoint(self.options, context)
+        advertised = yield from _choose_endpoint(self.options, context, joins=True)
         try:
             managers = context.addresses.resolve_join_address(self.manager)
         except Refusal:

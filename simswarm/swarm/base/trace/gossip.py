@@ -50,3 +50,4 @@ class ServiceRecordChanged(TraceRecord, frozen=True, kw_only=True, tag="overlay.
     address: str
     action: Literal["add", "disable", "remove"]
     name: str
+    ingress: bool = False

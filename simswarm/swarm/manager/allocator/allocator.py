@@ -82,9 +82,7 @@ class TaskAddresses:
             if addresses is None:
                 self._networks.detach(allocated)
                 return None
-            name = network.spec.name
-            driver = network.spec.driver_name
-            allocated.append(Attachment(network.id, name, driver, addresses, reference.aliases))
+            allocated.append(_build_attachment(network, addresses, reference.aliases))
         if allocated:
             self._allocated[task.id] = None
         return tuple(allocated)
@@ -227,9 +225,7 @@ class NodeAddresses:
             if network is None or address is None:
                 self._incomplete[node.id] = None
                 continue
-            name = network.spec.name
-            driver = network.spec.driver_name
-            kept.append(Attachment(id, name, driver, (address,)))
+            kept.append(_build_attachment(network, (address,)))
         attachments = tuple(kept)
         return node if attachments == node.attachments else replace(node, attachments=attachments)
 
@@ -501,3 +497,10 @@ def _create_pools(store: Store, *, ipv6: bool) -> SubnetAllocator:
     for cluster in store.find(Cluster):
         return SubnetAllocator(cluster.spec.address_pool, cluster.spec.subnet_size, ipv6=ipv6)
     return SubnetAllocator(ipv6=ipv6)
+
+
+def _build_attachment(
+    network: Network, addresses: tuple[str, ...], aliases: tuple[str, ...] = ()
+) -> Attachment:
+    spec = network.spec
+    return Attachment(network.id, spec.name, spec.driver_name, addresses, aliases, spec.ingress)

@@ -206,7 +206,7 @@ class HasIPVS(Value, frozen=True, tag="ipvs"):
 
 
 class CountGossipPeers(Value, frozen=True, tag="peers"):
-    """Command to count dockerd's peers on the `ingress` network, including this node."""
+    """Command to count dockerd's peers on the ingress network, including this node."""
 
 
 class SetDescription(Value, frozen=True, tag="describe"):
