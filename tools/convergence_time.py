@@ -16,12 +16,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from simswarm.analysis.sweep.job import BUG, Cell, Job, run_job
-from simswarm.analysis.sweep.phases import average_phases
+from simswarm.analysis.sweep.phases import list_run_phases
 from simswarm.analysis.sweep.sweep import sample
 from simswarm.files.userfiles import write_file
 from simswarm.parallel.executor import create_process_pool
 from simswarm.report.phases import Phase, format_phases
 from simswarm.report.plots.figure import COLOURS, FAULT, Drawing, new_figure
+from simswarm.report.plots.phases import average_phases
 from simswarm.report.plots.sample import Sample, format_bound
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
@@ -149,7 +150,12 @@ def measure(
     groups = {point: [row for row in rows if points[row["cell"]] == point] for point in points}
     return (
         {point: sample(group, "converged") for point, group in groups.items()},
-        {point: average_phases("", group, "converged").phases for point, group in groups.items()},
+        {
+            point: average_phases(
+                list_run_phases(group, "converged"), [phase.key for phase in Phase]
+            )
+            for point, group in groups.items()
+        },
     )
 
 

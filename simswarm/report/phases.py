@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum, auto
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -68,6 +68,20 @@ def merge_periods(expectations: Iterable[Mapping[str, Any]]) -> list[PhaseSpan]:
         elif start in phases:
             merged.append(PhaseSpan(phases[start], start, end))
     return merged
+
+
+def order_phases(periods: Sequence[tuple[str, float, float]]) -> list[str]:
+    """Return the phases of consecutive periods in the order in which they happen.
+
+    A period of less than a quarter of its phase's longest doesn't count. For example, an update
+    spends some milliseconds in `start` before it stops the old task.
+    """
+    longest: dict[str, float] = {}
+    for key, start, end in periods:
+        longest[key] = max(longest.get(key, 0.0), end - start)
+    return list(
+        dict.fromkeys(key for key, start, end in periods if end - start >= longest[key] / 4)
+    )
 
 
 def format_phases(phases: Mapping[str, float], verdict: str | None = None) -> str | None:

@@ -1,8 +1,7 @@
 """Plots a measurement against a parameter: the median of the runs, in a 10th-90th percentile band.
 
 A quantile has no value if it depends on a censored run. The line or the band then has a gap. The
-numbers of censored runs (`> 55 s`) and of runs without a value are shown above the plot, where they
-hide no data. On the caller's axes, where a title may follow, they are in the legend instead.
+legend counts the censored runs (`> 55 s`) and the runs without a value.
 
 Categories have no order, so no line or band joins them. A value that the band joins to no neighbor
 gets a range mark instead.
@@ -11,6 +10,7 @@ gets a range mark instead.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import pairwise
 from math import ceil, inf, isnan, log, nan
 from typing import TYPE_CHECKING
@@ -26,6 +26,7 @@ from simswarm.report.plots.sample import (
     draw_limits,
 )
 from simswarm.swarm.base.time import SECOND, parse_duration
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -41,9 +42,6 @@ RANGE_MARK_WIDTH = 14
 """The width of the mark that replaces the band at an isolated value, in points."""
 MIN_RUNS_FOR_INTERVAL = 6
 """With fewer runs, even their whole range contains the median with a probability below 95 %."""
-NOTE_HEIGHT = 11
-"""The height of a line of notes above the plot, in points."""
-NOTE_FONT_SIZE = 8
 LOG_RATIO = 30
 """The axis is logarithmic if the largest value is at least this multiple of the smallest."""
 AXIS_WIDTH = 420
@@ -94,25 +92,17 @@ def plot_percentile_band(
     top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
     bottom = 1.15 * min([0.0, *(value for sample in samples for value in sample.reached)])
     if canvas.is_own_figure:
-        canvas.notes += [LEGEND_TITLE, *build_censoring_notes(samples)]
+        canvas.notes += [LEGEND_TITLE, _describe_runs(samples), *build_censoring_notes(samples)]
     rows: list[dict[str, Cell]] = []
-    note_lines = 0
     for number, (name, curve) in enumerate(curves.items()):
         points = {places[value]: curve[value] for value in places if value in curve}
         colour, dash = canvas.choose_line_style(*(styles[name] if styles else (number, number)))
-        line = (colour, "none" if scale is None else dash, MARKERS[dash] if styles else "o")
+        line = (colour, "none" if scale is None else dash, MARKERS[dash])
         _draw_ranges(axes, colour, points, is_ordered=scale is not None)
         _draw_medians(axes, name, line, points, top)
-        if canvas.is_own_figure and not styles:  # Only its colour ties a note to a curve.
-            for notes_on_line in _arrange_notes(points, places):
-                _annotate_unknown_runs(axes, colour, notes_on_line, note_lines)
-                note_lines += 1
-        else:
-            canvas.notes += _list_unknown_runs(name, curve)
+        _draw_runs(axes, line, points, top, shift=9 + 24 * number / max(4, len(curves)))
+        canvas.notes += _list_unknown_runs(name, curve)
         rows += [_build_csv_row(name, value, curve[value]) for value in places if value in curve]
-    if note_lines:
-        axes.set_title(title, loc="left", fontsize=11, pad=6 + NOTE_HEIGHT * note_lines)
-        canvas.grow(0.19 * note_lines)
     draw_limits(axes, limits, top, is_vertical=False)
     # Unlike fixed limits, data limits leave room for other plots on the same or on shared axes.
     axes.update_datalim([(position, y) for position in places.values() for y in (bottom, top)])
@@ -168,12 +158,12 @@ def _do_labels_fit(canvas: Canvas, places: Mapping[str, float]) -> bool:
     return True
 
 
-def _measure_label(label: str, font_size: float | None = None) -> float:
-    """Return the width of a label in points, by default in the font size of a tick label."""
+def _measure_label(label: str) -> float:
+    """Return the width of a tick label in points."""
     from matplotlib import rcParams
     from matplotlib.font_manager import FontProperties
 
-    return measure_text(label, FontProperties(size=font_size or rcParams["xtick.labelsize"]))
+    return measure_text(label, FontProperties(size=rcParams["xtick.labelsize"]))
 
 
 def _compute_quantiles(points: Mapping[float, Sample], share: float) -> list[float]:
@@ -225,6 +215,32 @@ def _draw_medians(
             axes.vlines(position, min(low, top), min(high, top), color=colour, linewidth=1.2)
 
 
+def _draw_runs(
+    axes: Axes,
+    style: tuple[str, str, str],
+    points: Mapping[float, Sample],
+    top: float,
+    shift: float,
+) -> None:
+    """Mark each run, `shift` points to the right of its median. A censored run gets an arrow."""
+    from matplotlib.transforms import offset_copy
+
+    colour, _, marker = style
+    beside = offset_copy(axes.transData, axes.figure.figure, x=shift, units="points")
+    draw = partial(axes.scatter, color=colour, lw=0, transform=beside, clip_on=False, gid="runs")
+    for position, sample in points.items():
+        draw([position] * len(sample.reached), sample.reached, 12, marker=marker, alpha=0.45)
+        bounds = [min(bound, 0.96 * top) for bound in sample.waited]
+        draw([position] * len(bounds), bounds, 90, marker=r"$\uparrow$")
+
+
+def _describe_runs(samples: Sequence[Sample]) -> str:
+    sizes = sorted(sample.size for sample in samples)
+    fewest = f"{sizes[0]} to " if sizes[0] < sizes[-1] else ""
+    arrow = " · arrow: a run > N s" if any(sample.waited for sample in samples) else ""
+    return f"{fewest}{plural(sizes[-1], 'run')} per point · small mark: one run{arrow}"
+
+
 def _list_unknown_runs(name: str, curve: Curve) -> list[str]:
     """Return notes such as `at 5%, 10%: 2 runs > 55 s` about runs without an exact value."""
     prefix = "" if name == ALL_RUNS else f"{name} "
@@ -232,46 +248,6 @@ def _list_unknown_runs(name: str, curve: Curve) -> list[str]:
     for value, sample in curve.items():
         values.setdefault(", ".join(sample.describe_unknown()), []).append(value)
     return [f"{prefix}at {', '.join(group)}: {text}" for text, group in values.items() if text]
-
-
-def _arrange_notes(
-    points: Mapping[float, Sample], places: Mapping[str, float]
-) -> list[dict[float, str]]:
-    """Return a curve's notes by position, spread over as many lines as avoid an overlap."""
-    transform = log if _is_logarithmic(places) else float
-    extent = transform(max(places.values())) - transform(min(places.values())) or 1.0
-    lines: list[dict[float, str]] = []
-    right_edges: list[float] = []
-    for position, sample in points.items():
-        note = ", ".join(sample.describe_unknown())
-        if not note:
-            continue
-        center = AXIS_WIDTH * transform(position) / extent
-        half_width = (_measure_label(note, NOTE_FONT_SIZE) + LABEL_GAP) / 2
-        free = (line for line, edge in enumerate(right_edges) if edge <= center - half_width)
-        line = next(free, len(lines))
-        if line == len(lines):
-            lines.append({})
-            right_edges.append(-inf)
-        lines[line][position] = note
-        right_edges[line] = center + half_width
-    return lines
-
-
-def _annotate_unknown_runs(axes: Axes, colour: str, notes: Mapping[float, str], line: int) -> None:
-    """Write a curve's numbers of runs without an exact value on a line above the plot."""
-    for position, note in notes.items():
-        axes.annotate(
-            note,
-            (position, 1),
-            (0, 2 + NOTE_HEIGHT * line),
-            xycoords=("data", "axes fraction"),
-            textcoords="offset points",
-            color=colour,
-            fontsize=NOTE_FONT_SIZE,
-            ha="center",
-            va="bottom",
-        )
 
 
 def _build_csv_row(name: str, value: str, sample: Sample) -> dict[str, Cell]:

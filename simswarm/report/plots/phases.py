@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from statistics import fmean
 from textwrap import fill
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from simswarm.report.phases import Phase
+from simswarm.report.phases import Phase, order_phases
 from simswarm.report.plots.canvas import Canvas
 from simswarm.report.plots.figure import Cell, Drawing
-from simswarm.report.plots.sample import Limit, draw_limits, format_bound
+from simswarm.report.plots.sample import Limit, Sample, compute_axis_maximum, draw_limits
 from simswarm.report.plots.timeline import mark_events
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.trace.record import TraceRecord
@@ -24,14 +25,14 @@ STYLES = {
     Phase.DETECTION: ("#F5C766", ""),
     Phase.PLACEMENT: ("#CC79A7", "xxx"),
     Phase.STOP: ("#D55E00", "\\\\\\"),
-    Phase.RESTART_DELAY: ("#2FB68F", "///"),
+    Phase.RESTART_DELAY: ("#6FD3B0", "///"),
     Phase.DISPATCH: ("#C49A6C", "//.."),
     Phase.PULL: ("#56B4E9", "..."),
     Phase.START: ("#111111", ""),
     Phase.HEALTH_CHECK: ("#F0E442", "---"),
     Phase.UPDATE_DELAY: ("#B7A6E0", "|||"),
     Phase.UPDATE_MONITOR: ("#A6D8C0", "++"),
-    Phase.REGISTRATION: ("#F2B8C6", "oo"),
+    Phase.REGISTRATION: ("#F2B8C6", "oooo"),
     Phase.PAUSED: ("#E8E8E8", "xx"),
     Phase.OTHER: ("#FFFFFF", ""),
 }
@@ -41,12 +42,11 @@ MIN_SECONDS = 0.05
 
 
 class Bar(NamedTuple):
-    """The mean seconds of each phase in some runs, including runs that never converged."""
+    """The times of a group of runs, and the phases of each run. Censored runs come last."""
 
     label: str
-    phases: Mapping[str, float]
-    runs: int
-    unconverged: int
+    sample: Sample
+    runs: Sequence[Mapping[str, float]]
 
 
 class _PhaseRow(NamedTuple):
@@ -95,12 +95,12 @@ def plot_run_phases(
 
 
 def _list_rows(expectation: Mapping[str, Any], *, is_named: bool) -> list[_PhaseRow]:
-    """Return a row for each phase of an expectation, in the order in which they began."""
+    """Return a row for each phase of an expectation, in the order in which they happen."""
     periods = expectation["periods"]
     bars: dict[str, list[tuple[float, float]]] = {}
     for key, start, end in periods:
         bars.setdefault(key, []).append((start, end - start))
-    totals = {key: sum(length for _, length in bars[key]) for key in bars}
+    totals = {key: sum(length for _, length in bars[key]) for key in order_phases(periods)}
     unfinished = periods[-1][0] if expectation["measured"] is None else None
     prefix = f"{expectation['name']}: " if is_named else ""
     rows = []
@@ -120,49 +120,75 @@ def _get_style(phase: Phase) -> dict[str, Any]:
 
 def plot_phases(
     title: str,
-    unit: str,
+    keys: Sequence[str],
     bars: Sequence[Bar],
     limits: Sequence[Limit] = (),
     *,
     notes: Sequence[str] = (),
     ax: Axes | None = None,
 ) -> Drawing:
-    """Draw stacked bars from top to bottom, each with its total."""
-    labels = [fill(bar.label, 34, break_long_words=False) for bar in bars]
-    lines = max(2, *(len(label.splitlines()) for label in labels))
-    canvas = Canvas(title, ax, height=1.1 + 0.22 * lines * len(bars))
+    """Draw each group's mean as a stacked bar above its runs, with the phases in `keys` order."""
+    labels = [_format_label(bar) for bar in bars]
+    lines = max(4, *(len(label.splitlines()) + 1 for label in labels))
+    canvas = Canvas(title, ax, height=1.1 + 0.2 * lines * len(bars))
     axes = canvas.axes
-    positions = range(len(bars))
-    longest = max(sum(bar.phases.values()) for bar in bars) or 1.0
-    phases = [phase for phase in Phase if any(bar.phases.get(phase.key) for bar in bars)]
-    ends = [0.0] * len(bars)
-    for phase in phases:
-        widths = [bar.phases.get(phase.key, 0.0) for bar in bars]
-        if max(widths) >= longest / 500:  # The legend lists only what can be seen.
-            axes.barh(positions, widths, 0.65, ends, label=phase.label, **_get_style(phase))
-        ends = [end + width for end, width in zip(ends, widths, strict=True)]
+    means = [average_phases(bar.runs, keys) for bar in bars]
+    longest = max(sum(mean.values()) for mean in means)  # Its text needs room to the right.
+    slowest = compute_axis_maximum([bar.sample for bar in bars], limits)
+    edge = max((1.25 if canvas.is_own_figure else 1.6) * longest, 1.05 * slowest) or 1.0
+    for key in keys:  # The legend lists only what can be seen.
+        if any(run.get(key, 0) >= edge / 500 for bar in bars for run in bar.runs):
+            phase = Phase[key.upper()]
+            axes.fill([], [], label=phase.label, **_get_style(phase))
     size = canvas.get_font_size(9)
     backdrop = {"color": axes.get_facecolor(), "pad": 0}  # hides the limit's line
-    for position, (bar, end) in enumerate(zip(bars, ends, strict=True)):
-        total = _format_total(bar, end)
-        axes.text(end + longest / 70, position, total, va="center", size=size, bbox=backdrop)
-    draw_limits(axes, limits, 2 * longest, is_vertical=True)
-    room = 1.5 if any(bar.unconverged for bar in bars) else 1.15
-    axes.set_xlim(0, max(room * longest, axes.get_xlim()[1]))
-    axes.set_yticks(positions, labels, size=size, parse_math=False)
-    axes.set(xlabel=unit, ylim=(len(bars) - 0.5, -0.5))
-    canvas.notes += notes
+    for position, (bar, mean) in enumerate(zip(bars, means, strict=True)):
+        (end,) = _draw_bars(axes, keys, [mean], [position - 0.4, position - 0.2], edge)
+        text = f"mean {bar.sample.format_mean()}" if bar.runs else "not measured"
+        axes.text(end + edge / 80, position - 0.3, text, va="center", size=size, bbox=backdrop)
+        height = 0.53 / max(5, len(bar.runs))
+        bounds = [position - 0.13 + height * index for index in range(len(bar.runs) + 1)]
+        ends = _draw_bars(axes, keys, bar.runs, bounds, 0.98 * edge) if bar.runs else []
+        for index in range(len(bar.sample.reached), len(ends)):
+            axes.plot(ends[index], bounds[index] + height / 2, "k>", markersize=4)
+    draw_limits(axes, limits, edge, is_vertical=True)
+    axes.set_yticks(range(len(bars)), labels, size=size, parse_math=False)
+    axes.set(xlabel="time (s)", xlim=(0, edge), ylim=(len(bars) - 0.5, -0.5))
+    canvas.notes += ["top bar: the mean · below it: each run, from fastest to slowest", *notes]
     canvas.add_bottom_legend(columns=5)
     rows: list[dict[str, Any]] = [
-        {"label": bar.label, "runs": bar.runs, "never_converged": bar.unconverged}
-        | {phase.key: bar.phases.get(phase.key, 0.0) for phase in phases}
-        for bar in bars
+        {"label": bar.label, "runs": len(bar.runs), "never_converged": len(bar.sample.waited)}
+        | mean
+        for bar, mean in zip(bars, means, strict=True)
     ]
     return canvas.finish(list(rows[0]), rows)
 
 
-def _format_total(bar: Bar, total: float) -> str:
-    if bar.unconverged:
-        runs = plural(bar.runs, "run")
-        return f"{format_bound(total)}: {bar.unconverged} of {runs}\nnever converged"
-    return f"{total:.1f} s" if bar.runs else "not measured"
+def average_phases(runs: Sequence[Mapping[str, float]], keys: Iterable[str]) -> dict[str, float]:
+    """Return the mean seconds of each phase, which are 0 without any run."""
+    return {key: fmean([run.get(key, 0.0) for run in runs] or [0.0]) for key in keys}
+
+
+def _draw_bars(
+    axes: Axes,
+    keys: Sequence[str],
+    runs: Sequence[Mapping[str, float]],
+    bounds: Sequence[float],
+    edge: float,
+) -> list[float]:
+    """Draw a stacked bar between each two `bounds`, up to `edge` seconds, and return the ends."""
+    ends = [0.0] * len(runs)
+    for key in keys:
+        starts = ends
+        ends = [min(edge, end + run.get(key, 0)) for end, run in zip(ends, runs, strict=True)]
+        style = _get_style(Phase[key.upper()]) | {"lw": 0}
+        axes.stairs(ends, bounds, baseline=starts, orientation="horizontal", fill=True, **style)
+    axes.stairs(ends, bounds, orientation="horizontal", color="#333333", lw=0.5, gid="outline")
+    if len(runs) <= 20:  # More lines would hide the bars.
+        axes.hlines(bounds[1:], 0, ends, color="#333333", lw=0.3)
+    return ends
+
+
+def _format_label(bar: Bar) -> str:
+    label = f"{fill(bar.label, 34, break_long_words=False)}\n{plural(len(bar.runs), 'run')}"
+    return f"{label}, {len(bar.sample.waited)} never converged (▶)" if bar.sample.waited else label

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import NamedTuple
 
-from simswarm.report.phases import Phase
+from simswarm.report.phases import Phase, order_phases
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.state.waits import Wait
@@ -105,7 +105,7 @@ class PhaseRecorder:
                 yield due, tuple(wait._replace(phase=Phase.UPDATE_MONITOR) for wait in waits)
 
     def add_phases(self, start: Instant | None, result: ExpectationResult) -> ExpectationResult:
-        """Return a result with its periods, and its phases in the order in which they began."""
+        """Return a result with its periods, and its phases in the order in which they happen."""
         totals = Counter[str]()
         periods = []
         end = start or 0
@@ -113,7 +113,7 @@ class PhaseRecorder:
             begin, end = end, end + sum(period.duration for period in group)
             totals[phase.key] += end - begin
             periods.append((phase.key, begin / SECOND, end / SECOND))
-        phases = {key: total / SECOND for key, total in totals.items()}
+        phases = {key: totals[key] / SECOND for key in order_phases(periods)}
         return replace(result, phases=phases, periods=tuple(periods))
 
 

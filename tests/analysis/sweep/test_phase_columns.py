@@ -30,7 +30,7 @@ def test_the_columns_add_up_and_the_figure_counts_the_runs_that_never_converged(
     assert table["converged.phase.no_quorum"].tolist() == [0, 50]
     assert "converged.phase.update_delay" not in table
     (axes,) = table.plot(kind="phases").figure.axes
-    assert axes.texts[1].get_text() == "> 50 s: 1 of 1 run\nnever converged"
+    assert axes.texts[1].get_text() == "mean > 50 s"
     with pytest.raises(ValueError, match=r"'term' has no phases; .*: converged$"):
         table.plot("term", kind="phases")
 

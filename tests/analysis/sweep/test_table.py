@@ -130,7 +130,8 @@ def test_a_band_is_to_scale_and_counts_the_runs_that_it_cant_show():
         (4, 4, 4),
         (5, None, None),
     ]
-    assert [text.get_text() for text in axes.texts] == ["1 partial", "2 runs > 60 s"]
+    notes = drawing.figure.legends[0].get_title().get_text().splitlines()
+    assert {"at 1%: 1 partial", "at 10%: 2 runs > 60 s"} <= set(notes)
     assert axes.collections[0].get_paths()[0].vertices.max(axis=0).tolist() == [1, 4]
 
 

@@ -31,20 +31,16 @@ def test_too_few_runs_get_a_note_instead_of_a_bar():
     assert "at least 6 runs" not in enough.legends[0].get_title().get_text()
 
 
-def test_counts_of_unknown_runs_are_above_the_data():
-    figure = draw({"1": Sample((1.0,), (90.0,))}, [Limit(25, "s")]).figure
-    figure.draw_without_rendering()
-    (axes,) = figure.axes
-    assert axes.texts[0].get_window_extent().y0 >= axes.get_window_extent().y1
+def test_a_censored_run_beyond_the_axis_has_a_mark_above_the_data():
+    (axes,) = draw({"1": Sample((1.0,), (90.0,))}, [Limit(25, "s")]).figure.axes
+    ((_, height),) = axes.collections[-1].get_offsets()
+    assert 1 < height < axes.get_ylim()[1] < 90
 
 
-@pytest.mark.slow
-def test_counts_of_unknown_runs_at_close_values_do_not_overlap():
+def test_equal_counts_of_unknown_runs_share_a_note():
     missing = Sample((), unmeasured=4)
     figure = draw({"1ms": SIX, "1s": missing, "2s": missing, "4s": missing}).figure
-    figure.draw_without_rendering()
-    boxes = [text.get_window_extent() for text in figure.axes[0].texts]
-    assert [box.count_overlaps(boxes) for box in boxes] == [1, 1, 1]
+    assert "at 1s, 2s, 4s: 4 not measured" in figure.legends[0].get_title().get_text()
 
 
 def list_range_marks(figure):
