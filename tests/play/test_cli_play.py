@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 import subprocess
 import sys
 
@@ -88,6 +89,30 @@ def test_a_script_that_leaves_its_lesson_incomplete_fails(play):
     assert code == 1
     assert "The lesson is incomplete" in notices
     assert play("nothing", "--lesson", "swarm-init")[0] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore:.*use of forkpty:DeprecationWarning")
+def test_at_a_keyboard_a_wait_and_the_later_steps_are_shown_only_after_enter(tmp_path):
+    (tmp_path / "lesson.yaml").write_text(
+        "title: Waits\nquestion: When?\nconclusion: Done.\nsteps:\n"
+        "- {text: Predict., wait_until: then, done_when: {cluster: time > 5}, explanation: Five.}\n"
+        "- {text: Again., wait_until: then, done_when: {cluster: time > 9}, explanation: Nine.}\n"
+    )
+    command = ["-m", "simswarm", "play", "--terminal", "--lesson", "lesson.yaml"]
+    with pexpect.spawn(
+        sys.executable, command, cwd=tmp_path, encoding="utf-8", timeout=60, use_poll=True
+    ) as child:
+        for typed, expected in [
+            ("hostname", ["Predict.", "Press Enter"]),
+            ("", ["Press Enter"]),
+            ("", ["Five.", "Again.", "Press Enter"]),
+            ("exit", ["Nine.", "Done."]),
+        ]:
+            child.expect_exact("node1$ ")
+            shown = re.findall(r"(?:Predict|Five|Again|Nine|Done)\.|Press Enter", child.before)
+            assert shown == expected
+            child.sendline(typed)
 
 
 def test_a_changed_recording_gets_a_warning(play):

@@ -193,7 +193,8 @@ def test_ctrl_c_stops_a_wait_in_the_terminal() -> None:
         async with Playground(load_start_scenario()) as playground:
             terminal = Terminal(playground, io.StringIO(), io.StringIO(), is_interactive=True)
             await terminal.begin(build_lesson(NODE_IS_DOWN))
-            running = asyncio.create_task(terminal.run_command("sim crash node2"))
+            await terminal.run_command("sim crash node2")
+            running = asyncio.create_task(terminal.play_wait())
             while playground.session.speed == MANUAL:
                 await asyncio.sleep(0)
             terminal.interrupt()

@@ -212,6 +212,18 @@ def test_a_lesson_is_completed_by_clicking_its_commands(tab):
 
 
 @slow
+def test_later_steps_are_counted_but_not_shown(tab):
+    lesson = load_lesson("failover")
+    with served_page(lessons=[lesson]) as server:
+        server.call("lesson", position=0, step=2)
+        tab.goto(server.url)
+        expect(tab.locator(".guide-heading")).to_contain_text(f"1 of {len(lesson.steps)} done")
+        expect(tab.locator(".lesson-steps li")).to_have_count(2)
+        expect(tab.locator(".conclusion")).to_have_count(0)
+        assert len(server.call("poll")["lesson"]["steps"]) == 2
+
+
+@slow
 def test_a_step_opens_its_layer_and_the_student_may_choose_another(tab):
     lesson = load_lesson("blue-green")
     third = lesson.steps[2].model_copy(update={"layer": "tasks"})

@@ -38,7 +38,7 @@ steps:
       cluster: services.big.desired == 4
 
   - text: Swarm accepted the service. Watch the scheduler place its four tasks.
-    wait_until: three tasks of `big` run
+    wait_until: the scheduled tasks run
     done_when:
       cluster: services.big.running == 3 && services.big.pending == 1
 
@@ -60,7 +60,7 @@ steps:
       cluster: nodes.node4.status == 'ready'
 
   - text: Watch the card of `node4`.
-    wait_until: all four tasks of `big` run
+    wait_until: the swarm has settled
     done_when:
       cluster: services.big.running == 4
     explanation: >-

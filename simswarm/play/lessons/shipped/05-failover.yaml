@@ -83,7 +83,7 @@ steps:
       votes.
 
   - text: "The request to `node1` is lost. Predict: how will the other follower respond?"
-    wait_until: the follower votes
+    wait_until: the follower responds
     layer: raft
     done_when:
       event: vote granted.*travelling
@@ -116,16 +116,15 @@ steps:
     done_when:
       cluster: "!nodes.node3.up && !nodes.node1.up"
 
-  - text: >-
-      Watch `node2`. If it is the leader, it first steps down, because no majority responds. Then
-      its election timer runs.
-    wait_until: "`node2` asks for votes"
+  - text: Watch the card of `node2`.
+    wait_until: "`node2` has reacted"
     layer: raft
     done_when:
       event: node2 to .*vote for me
     explanation: >-
-      Both requests are lost. One vote out of three is not a majority, so `node2` will start one
-      election after another.
+      If `node2` was the leader, it stepped down, because no majority responded. Now it asks for
+      votes, and both requests are lost. One vote out of three is not a majority, so `node2` will
+      start one election after another.
 
   - text: Ask `node2` for the list of nodes.
     node: node2

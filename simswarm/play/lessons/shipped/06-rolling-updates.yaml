@@ -1,4 +1,4 @@
-title: "Zero-downtime updates: a good and a bad release"
+title: "Rolling updates: a good and a bad release"
 question: How does a new version go live, and what happens if it is broken?
 files:
   stack.yml: |
@@ -100,7 +100,7 @@ steps:
     done_when:
       cluster: services.shop_web.image == 'shop/web:3' || services.shop_web.update_state.startsWith('rollback')
 
-  - text: Watch for a fourth task.
+  - text: Watch the tasks on the cards.
     wait_until: a container of version 3 has started
     done_when:
       cluster: services.shop_web.versions == 2
@@ -115,7 +115,7 @@ steps:
     explanation: A task receives requests only once it is healthy, so version 2 responded.
 
   - text: The health check runs every 3 s, and gives up after three failures.
-    wait_until: Swarm has rolled back
+    wait_until: Swarm has reacted
     done_when:
       cluster: services.shop_web.update_state == 'rollback_completed'
 

@@ -56,8 +56,8 @@ steps:
     done_when:
       cluster: nodes.node4.availability == 'drain'
 
-  - text: Watch the tasks leave `node4`.
-    wait_until: six tasks of `api` run on other nodes
+  - text: Watch the tasks of `api`.
+    wait_until: the swarm has settled
     done_when:
       cluster: services.api.running >= 6 && nodes.node4.tasks == 0
     explanation: All six run in zone `a`. A preference never keeps a task from running.

@@ -1,5 +1,5 @@
-title: "Networks across nodes: the routing mesh"
-question: How does a request find a container that runs on another machine?
+title: "Networks: the path of a request"
+question: How does a request find a container?
 setup:
   - docker swarm init
   - ssh node2 docker swarm join --token $(docker swarm join-token -q worker) node1:2377

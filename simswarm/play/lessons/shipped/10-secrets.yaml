@@ -1,5 +1,5 @@
 title: "Secrets: delivering a password"
-question: How does a password reach only the nodes that need it, and how do you change it?
+question: How does a password reach a container, and how do you change it?
 setup:
   - docker swarm init
   - ssh node2 docker swarm join --token $(docker swarm join-token -q worker) node1:2377

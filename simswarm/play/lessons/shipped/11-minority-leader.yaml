@@ -74,7 +74,7 @@ steps:
       cluster: raft.members_reachable == 3
 
   - text: Watch the dashed entry in the log of `node1`.
-    wait_until: the entry is gone
+    wait_until: the logs agree
     layer: raft
     done_when:
       event: "node1: .*overwritten"

@@ -1,5 +1,5 @@
 title: "Gossip: finding a dead node"
-question: How do nodes find out that another node is dead, without asking a manager?
+question: How do nodes find out that another node is dead?
 nodes: [node1, node2, node3, node4]
 setup:
   - docker swarm init
@@ -19,7 +19,7 @@ steps:
       output: link node[23] to node[23]
 
   - text: Watch the pings. Sooner or later, one needs the broken link.
-    wait_until: a node asks for help
+    wait_until: a ping has timed out
     layer: gossip
     done_when:
       event: ping node[23] for me
@@ -28,7 +28,7 @@ steps:
       ping for it.
 
   - text: Follow this indirect ping. The button Step stops at each of its messages.
-    wait_until: an ack comes back
+    wait_until: the indirect ping has ended
     layer: gossip
     done_when:
       event: ack from node[23] \(arrived
@@ -117,7 +117,7 @@ steps:
       cluster: "!nodes.node1.up"
 
   - text: Watch the workers' cards.
-    wait_until: all consider `node1` dead
+    wait_until: the workers' views have settled
     layer: gossip
     done_when:
       cluster: >-

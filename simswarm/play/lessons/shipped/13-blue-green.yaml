@@ -1,5 +1,5 @@
 title: "Blue/green: switching between two versions"
-question: How do you test a new version, and then switch to it without losing a request?
+question: How do you test a new version, and then switch your customers to it?
 demo: blue-green
 steps:
   - text: >-
