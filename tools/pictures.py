@@ -18,7 +18,7 @@ from tempfile import TemporaryDirectory
 
 from matplotlib.figure import Figure
 from PIL import Image
-from playwright.sync_api import sync_playwright
+from playwright.sync_api import ViewportSize, sync_playwright
 
 import simswarm
 from simswarm.cli.app import run as command
@@ -44,7 +44,19 @@ PICTURED_DEMOS = (
 )
 """The demos at the top of `docs/gallery.md`."""
 DEMO_DELAY = 3  # seconds after the question: the fault is visible, but not yet the outcome
-DEMO_HEIGHT = 390  # pixels, the same for all pictures because they form a grid
+DEMO_HEIGHT = 420  # pixels, the same for all pictures because they form a grid
+LAPTOP = ViewportSize(width=1366, height=768)
+TALL_WINDOW = ViewportSize(width=1200, height=1000)
+"""A window in which no node is scrolled out of sight."""
+HIDE_CUT_LINES = """story => {
+  const panel = story.getBoundingClientRect();
+  const top = Math.max(panel.top, story.querySelector("h2").getBoundingClientRect().bottom);
+  for (const line of story.querySelectorAll("li")) {
+    const box = line.getBoundingClientRect();
+    if (box.top < top || box.bottom > panel.bottom) line.style.visibility = "hidden";
+  }
+}"""
+"""A script that hides the sentences that are partly scrolled out of the story's panel."""
 
 
 def write_examples(page: Path, folder: Path) -> None:
@@ -61,22 +73,26 @@ def render(figure: Figure) -> bytes:
     return png.getvalue()
 
 
-def screenshot(page: Path, browser: str, part: str = "", height: int = 720) -> bytes:
+def screenshot(page: Path, browser: str, part: str = "", window: ViewportSize = LAPTOP) -> bytes:
     """Return a PNG of an HTML file, or of the `part` that a CSS selector names, in this browser."""
     with sync_playwright() as playwright:
         chromium = playwright.chromium.launch(executable_path=browser, args=BROWSER_OPTIONS)
-        tab = chromium.new_page(viewport={"width": 1200, "height": height})
+        tab = chromium.new_page(viewport=window)
         tab.set_default_timeout(120_000)
         tab.goto(page.resolve().as_uri())
-        return tab.locator(part).screenshot() if part else tab.screenshot()
+        if part:
+            # Otherwise, the first line would touch the upper edge of the picture.
+            tab.locator(".stage").evaluate("stage => { stage.style.paddingTop = '.6rem'; }")
+            return tab.locator(part).screenshot()
+        tab.locator(".story").evaluate(HIDE_CUT_LINES)
+        return tab.screenshot()
 
 
 def screenshot_demo(name: str, browser: str) -> bytes:
     """Return a PNG of a demo's cluster. The demo's page is saved in the current directory."""
     run = simswarm.run(name)
     page = run.view(at=find_opening_time(run) + DEMO_DELAY, predict=True)
-    # In a tall window, no node is scrolled out of sight.
-    png = screenshot(page.save(Path(f"{name}.html")), browser, ".stage", height=1000)
+    png = screenshot(page.save(Path(f"{name}.html")), browser, ".stage", TALL_WINDOW)
     stage = Image.open(BytesIO(png))
     cropped = BytesIO()
     stage.crop((0, 0, stage.width, DEMO_HEIGHT)).save(cropped, "png")
@@ -88,7 +104,7 @@ def screenshot_playground(browser: str) -> bytes:
     lesson = load_lesson("failover")
     with served_page(lessons=[lesson]) as server, sync_playwright() as playwright:
         server.call("lesson", position=0)
-        vote = [step.wait_until for step in lesson.steps].index("the follower votes")
+        vote = [step.wait_until for step in lesson.steps].index("the follower responds")
         for step in lesson.steps[: vote + 1]:
             if step.node is not None and step.command is not None:
                 server.run(step.command, step.node)
@@ -96,10 +112,11 @@ def screenshot_playground(browser: str) -> bytes:
                 server.call("clock/speed", speed=100)
                 wait_until(lambda: server.call("poll")["speed"] == 0)
         chromium = playwright.chromium.launch(executable_path=browser, args=BROWSER_OPTIONS)
-        tab = chromium.new_page(viewport={"width": 1366, "height": 768})
+        tab = chromium.new_page(viewport=LAPTOP)
         tab.set_default_timeout(120_000)
         tab.goto(server.url)
         tab.wait_for_selector(".message.vote")
+        tab.locator(".story").evaluate(HIDE_CUT_LINES)
         return tab.screenshot(animations="disabled")
 
 
@@ -131,7 +148,7 @@ def main() -> None:
         page = simswarm.run("outage.yaml").view(at="45s").save(Path("outage.html"))
         save(screenshot(page, browser), "viewer.png")
         page = simswarm.run("shop.yaml").view(at="20s").save(Path("shop.html"))
-        save(screenshot(page, browser, ".calls"), "calls.png")
+        save(screenshot(page, browser, ".calls", TALL_WINDOW), "calls.png")
         save(screenshot_playground(browser), "playground.png")
         for name in PICTURED_DEMOS:
             save(screenshot_demo(name, browser), f"gallery-{name}.png")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 
 from simswarm.docker.units import truncate_with_ellipsis
@@ -13,6 +14,10 @@ MAX_TOTAL_LINES = 120
 """The number of lines after which no further output of a repeated command is shown."""
 MAX_WIDTH = 400
 """The number of characters that are shown of one line."""
+_JOIN_INSTRUCTIONS = re.compile(
+    r"\nTo add a worker to this swarm, .*?follow the instructions\.\n", re.DOTALL
+)
+"""The part of the output of `swarm init` that is addressed to a person at a prompt."""
 
 
 class OutputLimiter:
@@ -29,7 +34,7 @@ class OutputLimiter:
         # Many commands, such as `node update`, only echo their arguments.
         if set(output.split()) <= set(command.split()) or self._shown[command] >= MAX_TOTAL_LINES:
             return []
-        lines = output.rstrip().split("\n")
+        lines = _JOIN_INSTRUCTIONS.sub("", output).rstrip().split("\n")
         if len(lines) > 1 and output == self._latest.get(command):
             lines = ["(the same output as before)"]
         elif len(lines) > MAX_LINES:

@@ -62,6 +62,13 @@ def test_output_that_only_echoes_an_argument_is_omitted():
     assert OutputLimiter().select_lines("node update --availability drain w1", "w1\n") == []
 
 
+def test_the_joining_instructions_of_swarm_init_are_omitted():
+    story = simswarm.run("first-swarm").story()
+    start = story.index("    1.0s  docker --host m1 swarm init")
+    assert story[start + 1].strip().startswith("Swarm initialized")
+    assert story[start + 2].startswith("    1.0s  m1 ")
+
+
 def test_long_output_is_cut():
     lines = OutputLimiter().select_lines("info", ("x" * 1000 + "\n") * (MAX_LINES + 7))
     assert lines[MAX_LINES:] == ["(7 more lines)"]

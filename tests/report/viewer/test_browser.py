@@ -427,6 +427,18 @@ def test_predicting_shows_a_phase_only_up_to_the_selected_time(visit):
     assert "waits for" not in visit(run.view(), "#t=4&predict").inner_text("footer")
 
 
+def test_a_swarm_without_a_quorum_waits_for_quorum(visit):
+    run = simswarm.run(RECOVERY.replace("crash: w1", "crash: m1") + "until: 20s\n")
+    assert list_periods(visit(run.view()))[0].startswith("quorum ")
+
+
+def test_five_nodes_fit_into_one_row_on_a_laptop(visit, split):
+    tab = visit(split.view(), "#t=5")
+    tab.set_viewport_size({"width": 1366, "height": 768})
+    tops = [card.bounding_box()["y"] for card in tab.locator(".nodes .node").all()]
+    assert tops == 5 * tops[:1]
+
+
 def test_predicting_hides_the_phase_that_will_interrupt_a_convergence(visit):
     text = RECOVERY.replace("{id: it, at: 5s,", "{id: it, at: 2s, scale: {web: 2}}, {at: 5s,")
     run = simswarm.run(text)
