@@ -63,6 +63,18 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
 
 @pytest.mark.quotes
 @pytest.mark.slow
+def test_the_guide_to_hunts_prints_what_it_quotes(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
+    page = DOCS / "how-to/hunting.md"
+    write_examples(page, tmp_path)
+    hunt_example, run_example = find_examples(page)
+    check_example(hunt_example)
+    check_example(run_example)
+
+
+@pytest.mark.quotes
+@pytest.mark.slow
 def test_the_guide_to_strategies_prints_what_it_quotes(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(tmp_path)

@@ -86,3 +86,25 @@ def test_an_update_runs_every_test_that_checks_a_quote():
             for definition in text.split("\n\n\n"):
                 if re.search(r" check_(example|output)\(", definition):
                     assert "@pytest.mark.quotes" in definition, path
+
+
+PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+WALL_TIME = re.compile(r"(?:passed|failed|simulated \S+(?: s)?) in …$")
+
+
+def test_a_quoted_line_of_a_simulated_run_is_cut_only_at_its_wall_time():
+    examples = [example for page in PAGES for example in find_examples(page)]
+    lines = [
+        line
+        for example in examples
+        if not example.needs_docker
+        for line in example.output.splitlines()
+    ]
+    assert len(lines) > 200
+    # Some commands print the character themselves, at the start of a line.
+    assert [line for line in lines if "…" in WALL_TIME.sub("", line).lstrip("E …")] == []
+
+
+def test_the_readme_has_at_most_750_words_outside_its_examples():
+    prose = re.sub(r"(?ms)^```.*?^```", "", (ROOT / "README.md").read_text("utf-8"))
+    assert len(prose.split()) <= 750

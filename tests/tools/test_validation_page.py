@@ -84,4 +84,8 @@ def test_the_quoted_figures_are_those_of_the_page(quoting):
     text = " ".join((ROOT / quoting).read_text(encoding="utf-8").split())
     assert f"{seconds} s ({percent} %)" in text
     assert re.search(rf"{timers} times that Swarm's timers[^.]* {machine} that the machine", text)
-    assert re.search(rf"{share} % and {above} s[^.]* {within} of {count}", text)
+    if quoting == "README.md":
+        (largest,) = re.findall(r"The largest is at least (\d+)", page)
+        assert f"the largest at least {largest} s" in text
+    else:
+        assert re.search(rf"{share} % and {above} s[^.]* {within} of {count}", text)

@@ -2,8 +2,8 @@
 
     python -m tools.benchmarks.commands DIRECTORY [--rounds 5] [--only WORD]
 
-The commands read the README's files, a stack of eight services, or scenarios with traffic. The two
-checkouts take turns, in new processes.
+The commands read the files of the README and the tutorial, a stack of eight services, or scenarios
+with traffic. The two checkouts take turns, in new processes.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ DATA_FILES = ("first-answers/eight-services.yml", "short-partition.yaml", "optio
 
 def measure(command: str, checkout: Path) -> float:
     """Run a command with the package of a checkout, and return its CPU time in seconds."""
-    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    pages = "".join((ROOT / name).read_text("utf-8") for name in ("README.md", "docs/tutorial.md"))
     before = get_child_cpu_seconds()
     with TemporaryDirectory() as directory:
-        for name, text in re.findall(r"```yaml\n# (\S+)\n(.*?)```", readme, re.DOTALL):
+        for name, text in re.findall(r"```yaml\n# (\S+)\n(.*?)```", pages, re.DOTALL):
             Path(directory, name).write_text(text, encoding="utf-8")
         for name in DATA_FILES:
             shutil.copy(ROOT / "tests/data" / name, directory)
