@@ -35,7 +35,7 @@ WITHOUT_CONSTRUCTOR = {
     "simswarm.Run",
     "simswarm.Scenario",
     "simswarm.Table",
-    "simswarm.analysis.audit.report.Report",
+    "simswarm.audits.report.Report",
     "simswarm.gossip.MemberObserver",
     "simswarm.gossip.TableObserver",
     "simswarm.lab.Node",

@@ -22,10 +22,8 @@ if TYPE_CHECKING:
     from simswarm import raft as raft
     from simswarm import store as store
     from simswarm import testing as testing
-    from simswarm.analysis.audit.api import audit
-    from simswarm.analysis.sweep.api import sweep
-    from simswarm.analysis.sweep.table import Table
     from simswarm.api import run
+    from simswarm.audits.api import audit
     from simswarm.docker.flags import UsageError
     from simswarm.files.problems import ScenarioErrors
     from simswarm.runner.bootstrap import FormationFailed
@@ -45,6 +43,8 @@ if TYPE_CHECKING:
         Unsupported,
     )
     from simswarm.swarm.model.strategies import EligibleNode, PendingTask
+    from simswarm.sweeps.api import sweep
+    from simswarm.sweeps.table import Table
 
 __version__ = "0.1.0"
 __all__ = [
@@ -92,13 +92,13 @@ _LAZY_MODULES = {
     "ScenarioErrors": "simswarm.files.problems",
     "SimswarmError": "simswarm.swarm.base.errors",
     "StrategyError": "simswarm.swarm.base.errors",
-    "Table": "simswarm.analysis.sweep.table",
+    "Table": "simswarm.sweeps.table",
     "Unsupported": "simswarm.swarm.base.errors",
     "UsageError": "simswarm.docker.flags",
-    "audit": "simswarm.analysis.audit.api",
+    "audit": "simswarm.audits.api",
     "load_scenario": "simswarm.scenario.loading.load",
     "run": "simswarm.api",
-    "sweep": "simswarm.analysis.sweep.api",
+    "sweep": "simswarm.sweeps.api",
 }
 
 

@@ -15,9 +15,6 @@ from math import nan
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from simswarm.analysis.sweep.job import BUG, Cell, Job, run_job
-from simswarm.analysis.sweep.phases import list_run_phases
-from simswarm.analysis.sweep.sweep import sample
 from simswarm.files.userfiles import write_file
 from simswarm.parallel.executor import create_process_pool
 from simswarm.report.phases import Phase, format_phases
@@ -26,6 +23,9 @@ from simswarm.report.plots.phases import average_phases
 from simswarm.report.plots.sample import Sample, format_bound
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.sweeps.job import BUG, Cell, Job, run_job
+from simswarm.sweeps.phases import list_run_phases
+from simswarm.sweeps.sweep import sample
 from tools.origin import ROOT, written_by
 
 if TYPE_CHECKING:

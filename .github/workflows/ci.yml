@@ -66,7 +66,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [core, analysis, hunt, lab, live, play, serve, testing]
+        part: [core, audits, hunt, lab, live, play, serve, sweeps, testing]
     steps:
       - uses: actions/checkout@v4
         with:

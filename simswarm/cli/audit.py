@@ -48,10 +48,10 @@ from simswarm.files.userfiles import (
 if TYPE_CHECKING:
     from concurrent.futures import Executor
 
-    from simswarm.analysis.audit.inputs.audit_input import AuditInput
-    from simswarm.analysis.audit.inputs.options import InputOptions
-    from simswarm.analysis.audit.inputs.stack_selection import StackArgument
-    from simswarm.analysis.audit.report import Entry, Report, Threshold
+    from simswarm.audits.inputs.audit_input import AuditInput
+    from simswarm.audits.inputs.options import InputOptions
+    from simswarm.audits.inputs.stack_selection import StackArgument
+    from simswarm.audits.report import Entry, Report, Threshold
     from simswarm.cli.audit_fixes import OverrideFile
 
 AUDITS = Path(".simswarm/audit")
@@ -186,10 +186,10 @@ def audit(
     Example:
         simswarm audit stack.yml --fix fixes.yml --save audit.html
     """
-    from simswarm.analysis.audit.inputs.options import InputOptions
-    from simswarm.analysis.audit.inputs.stack_selection import StackArgument
-    from simswarm.analysis.audit.inputs.versions import read_versions
-    from simswarm.analysis.audit.report import Threshold
+    from simswarm.audits.inputs.options import InputOptions
+    from simswarm.audits.inputs.stack_selection import StackArgument
+    from simswarm.audits.inputs.versions import read_versions
+    from simswarm.audits.report import Threshold
     from simswarm.cli.audit_fixes import plan_override_files, read_earlier_labels
     from simswarm.parallel.executor import open_workers
 
@@ -248,8 +248,8 @@ def _run_audit(
     start_time: float,
 ) -> Report:
     """Run the experiments, print the report, and write the requested files."""
-    from simswarm.analysis.audit.auditor import Auditor
-    from simswarm.analysis.audit.checks.acceptance import describe_unused_rules
+    from simswarm.audits.auditor import Auditor
+    from simswarm.audits.checks.acceptance import describe_unused_rules
     from simswarm.cli.audit_fixes import write_override_files
 
     with show_run_progress() as progress:
@@ -283,7 +283,7 @@ def _refuse_second_cluster(on: Path | None, node_count: int | None) -> None:
 
 def _format_cluster_options(options: InputOptions, files: Sequence[Path]) -> list[str]:
     """Return the options for the same cluster, which an audited scenario may have described."""
-    from simswarm.analysis.audit.inputs.reading import is_scenario
+    from simswarm.audits.inputs.reading import is_scenario
 
     scenario = options.on or next(filter(is_scenario, files), None)
     return format_options({"--on": scenario, "--nodes": options.nodes})
@@ -299,7 +299,7 @@ def _format_verdict_options(against: list[str] | None, threshold: Threshold) -> 
 
 def _parse_stack_argument(text: str) -> StackArgument:
     """Parse `[NAME=]FILE[,FILE...]`."""
-    from simswarm.analysis.audit.inputs.stack_selection import (
+    from simswarm.audits.inputs.stack_selection import (
         STACK_NAME,
         StackArgument,
         split_file_list,
@@ -328,7 +328,7 @@ def _warn_of_unused_env(env: Sequence[str] | None, new: AuditInput, old: AuditIn
 
 def _inspect_images(audit_input: AuditInput) -> AuditInput:
     """Add the settings of the local images. If the engine doesn't respond, exit with code 6."""
-    from simswarm.analysis.audit.inputs.inspected_images import add_inspected_images
+    from simswarm.audits.inputs.inspected_images import add_inspected_images
     from simswarm.swarm.base.errors import Unavailable
 
     try:
@@ -384,7 +384,7 @@ def _compute_stack_hash(
 
 def _check_outputs(outputs: _Outputs) -> None:
     """Reject invalid output paths before the runs start, and warn about unwritable ones."""
-    from simswarm.analysis.audit.output.saving import require_replaceable
+    from simswarm.audits.output.saving import require_replaceable
 
     folder = outputs.folder
     save = outputs.page
@@ -408,7 +408,7 @@ def _check_outputs(outputs: _Outputs) -> None:
 
 def _save_scenarios(report: Report, folder: Path) -> Path | None:
     """Save the scenario of each finding, and return their directory, or None if saving failed."""
-    from simswarm.analysis.audit.output.saving import save_scenarios
+    from simswarm.audits.output.saving import save_scenarios
 
     scenarios = {entry.file_name: entry.finding.scenario for entry in report.entries}
     with OptionalOutput("the findings' scenarios; use --out DIR to choose another directory"):
@@ -419,8 +419,8 @@ def _save_scenarios(report: Report, folder: Path) -> Path | None:
 def _write_page(
     report: Report, threshold: Threshold, folder: Path | None, pool: Executor, path: Path
 ) -> None:
-    from simswarm.analysis.audit.output.page.document import render_audit_page
-    from simswarm.analysis.audit.summary import summarize
+    from simswarm.audits.output.page.document import render_audit_page
+    from simswarm.audits.summary import summarize
 
     check_writable(path)  # before all findings are run again
     with show_spinner("writing the page"):
@@ -430,8 +430,8 @@ def _write_page(
 
 def _print_first_findings(entries: Sequence[Entry]) -> None:
     """Show the serious findings on a terminal while the fixes are tested."""
-    from simswarm.analysis.audit.report import Threshold
-    from simswarm.analysis.audit.wording import describe_risk
+    from simswarm.audits.report import Threshold
+    from simswarm.audits.wording import describe_risk
 
     if state.shows_progress:
         findings = [entry.finding for entry in entries if Threshold().is_exceeded_by(entry)]
@@ -442,9 +442,9 @@ def _print_first_findings(entries: Sequence[Entry]) -> None:
 def _print_report(
     report: Report, threshold: Threshold, folder: Path | None, command: Sequence[str]
 ) -> None:
-    from simswarm.analysis.audit.output.ci_outcomes import build_ci_outcomes
-    from simswarm.analysis.audit.output.text_report import TextReport
-    from simswarm.analysis.audit.summary import summarize
+    from simswarm.audits.output.ci_outcomes import build_ci_outcomes
+    from simswarm.audits.output.text_report import TextReport
+    from simswarm.audits.summary import summarize
 
     summary = summarize(report, threshold)
     text = TextReport(report, summary, folder, get_report_width(), state.verbose)

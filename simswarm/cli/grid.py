@@ -63,7 +63,7 @@ def read_grid(
 
 def _omit_function(grid: dict[str, list[str]], scenario: Scenario) -> dict[str, list[str]]:
     """Return the grid without the function of `--strategy`, which no scenario file can name."""
-    from simswarm.analysis.sweep.strategies import find_strategy_path, names_function
+    from simswarm.sweeps.strategies import find_strategy_path, names_function
 
     if (path := find_strategy_path(grid)) is None:
         return grid
@@ -92,12 +92,12 @@ def _validate_grid_combinations(grid: dict[str, list[str]], scenario: Scenario) 
 
     This lets errors name the offending `--grid` value.
     """
-    from simswarm.analysis.sweep.job import expand_grid
-    from simswarm.analysis.sweep.sweep import check_run_count
     from simswarm.files.problems import ScenarioErrors
     from simswarm.scenario.loading.load import load_locked_with_overrides
     from simswarm.scenario.loading.write import format_locked_scenario
     from simswarm.scenario.text.settings import FlagValue, SettingPathError, parse_setting
+    from simswarm.sweeps.job import expand_grid
+    from simswarm.sweeps.sweep import check_run_count
 
     check_run_count(grid, seed_count=1)
     text = format_locked_scenario(scenario)

@@ -12,7 +12,7 @@ Invariants:
     I2. A worker process does one job at a time, however many threads it has: planted bugs and
         generators of faults exist once per process.
 
-The jobs are defined in `analysis/sweep/job.py` and `hunt/search.py`.
+The jobs are defined in `sweeps/job.py` and `hunt/search.py`.
 """
 
 from __future__ import annotations
@@ -232,7 +232,7 @@ def create_process_pool(
         return workers
     method = "forkserver" if "forkserver" in multiprocessing.get_all_start_methods() else "spawn"
     context = multiprocessing.get_context(method)
-    context.set_forkserver_preload(["simswarm.analysis.sweep.job"])
+    context.set_forkserver_preload(["simswarm.sweeps.job"])
     pool = _SafePathProcessPool(count, context)
     return Workers(pool, count) if imports_main else _WorkersWithoutMainModule(pool, count)
 

@@ -13,6 +13,6 @@ can't be run, `faults` draws the random faults, and `implied_settings` completes
 finds the remarks that qualify a verdict.
 
 The other modules build on the runner. `interactive` injects events into a running swarm, and
-`cluster` and `environment` offer that to Python programs. `seek` repeats a run up to a time, and
-`fork` repeats it with more events.
+`cluster` and `environment` offer that to Python programs. `seek` repeats a run up to a time,
+`fork` repeats it with more events, and `explain` repeats it to follow one task or request.
 """

@@ -9,7 +9,7 @@ from random import Random
 from typing import NamedTuple
 
 import simswarm
-from simswarm.analysis.audit.fixes.changes import deep_merge
+from simswarm.audits.fixes.changes import deep_merge
 from simswarm.files.yamltext import Document
 from simswarm.report.wrapping import wrap_line
 from tests.advice.scenarios import Scenario, add_further_release

@@ -11,8 +11,8 @@ from random import Random
 from tempfile import TemporaryDirectory
 
 import simswarm
-from simswarm.analysis.audit.fixes.changes import Changes, deep_merge
-from simswarm.analysis.audit.report import Report
+from simswarm.audits.fixes.changes import Changes, deep_merge
+from simswarm.audits.report import Report
 from tests.advice.obeying import list_hints
 from tests.advice.scenarios import Scenario, generate_any_scenario, generate_lasting_failure
 

@@ -13,11 +13,11 @@ from xml.etree import ElementTree
 import pytest
 
 import simswarm
-from simswarm.analysis.audit.experiments import jobs
-from simswarm.analysis.audit.output.saving import save_generated_file
+from simswarm.audits.experiments import jobs
+from simswarm.audits.output.saving import save_generated_file
 from simswarm.cli.app import run
 from simswarm.scenario.shipped import get_shipped_directory
-from tests.analysis.audit.audited import share_runs
+from tests.audits.audited import share_runs
 from tests.serve.served import served
 
 DB = """\

@@ -2,9 +2,9 @@
 
 import pytest
 
-from simswarm.analysis.sweep.notes import describe_run
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.sweeps.notes import describe_run
 
 pytestmark = pytest.mark.slow
 

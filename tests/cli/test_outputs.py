@@ -15,8 +15,8 @@ import pytest
 import typer
 
 import simswarm
-from simswarm.analysis.audit.auditor import Auditor
-from simswarm.analysis.audit.output.saving import save_generated_file, save_scenarios
+from simswarm.audits.auditor import Auditor
+from simswarm.audits.output.saving import save_generated_file, save_scenarios
 from simswarm.cli.app import COMMANDS, run
 from simswarm.files import userfiles
 from simswarm.runner.results.journal import Journal

@@ -17,7 +17,7 @@ from simswarm.cli.grid import read_grid
 from simswarm.cli.latest import LAST_SWEEP, find_latest, remember_sweep
 from simswarm.report.plots.figure import read_csv
 from simswarm.scenario.loading.load import load_scenario
-from tests.analysis.sweep.scenarios import SLOW_PULL
+from tests.sweeps.scenarios import SLOW_PULL
 
 
 @pytest.fixture(autouse=True)

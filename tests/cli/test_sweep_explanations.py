@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from simswarm.analysis.sweep.sweep import plan
-from simswarm.analysis.sweep.table import Table
 from simswarm.cli.app import run
 from simswarm.report.plots.figure import read_csv
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.sweeps.sweep import plan
+from simswarm.sweeps.table import Table
 
 REPLICAS = "services.api.deploy.replicas"
 PARALLELISM = "stack.services.api.deploy.update_config.parallelism"

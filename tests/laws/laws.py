@@ -18,14 +18,14 @@ from random import Random
 from tempfile import TemporaryDirectory
 
 import simswarm
-from simswarm.analysis.sweep.job import run_job
-from simswarm.analysis.sweep.notes import list_checks_not_passed
-from simswarm.analysis.sweep.sweep import plan
 from simswarm.cli.app import run as run_command
 from simswarm.report.facts.history import RunHistory
 from simswarm.runner.interactive import NotConverged
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.sweeps.job import run_job
+from simswarm.sweeps.notes import list_checks_not_passed
+from simswarm.sweeps.sweep import plan
 from simswarm.worlds.sim.machine.containers import LOST
 from tests.laws.scenarios import Document
 

@@ -1,12 +1,22 @@
-"""A live swarm either applies or refuses each fault and network setting."""
+"""A live swarm applies or refuses each fault, and uses no part that only a simulation has."""
 
 from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
 
 import pytest
 
 from simswarm.live.fault_support import check_faults
 from simswarm.live.options import LiveOptions
+from simswarm.live.runner import LiveRunner
+from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.supervisor.world import LiveWorld
 from simswarm.scenario.loading.load import read_scenario
+from simswarm.scenario.model import Scenario
+from simswarm.worlds.sim.traffic.servers import Servers
+from simswarm.worlds.sim.world import as_simulated
 
 COLUMNS = (LiveOptions(), LiveOptions(kind="docker"), LiveOptions(engine="none"))
 
@@ -70,3 +80,29 @@ def test_each_kind_of_swarm_refuses_the_settings_that_it_cannot_apply(cluster, e
 
 def test_each_kind_of_swarm_refuses_the_memory_usage_of_an_image():
     assert codes("images: {'web:1': {memory: 1g}}") == ("E402",) * 3
+
+
+@pytest.fixture
+def world(tmp_path: Path) -> Iterator[LiveWorld]:
+    """A live swarm without nodes."""
+    state = StateFolder("empty", tmp_path)
+    state.create("none")
+    with closing(LiveWorld(state)) as world:
+        yield world
+
+
+def test_a_live_world_is_refused_where_a_simulated_one_is_needed(world: LiveWorld) -> None:
+    with pytest.raises(TypeError, match="needs a simulated world, but the run uses a LiveWorld"):
+        as_simulated(world)
+
+
+def test_a_live_run_builds_no_simulated_servers(
+    world: LiveWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    built = []
+    monkeypatch.setattr(Servers, "__init__", lambda servers, *arguments: built.append(servers))
+    runner = LiveRunner(Scenario(simswarm=1, name="empty"), world)
+    world.mark_origin()
+    assert runner.simulation.describe_stale_routes() == ""
+    runner.finish()
+    assert built == []

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import socket
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
 
 from simswarm.cli.app import run as simswarm
+from simswarm.docker.api.errors import ApiError
+from simswarm.live.api.forwarding import fetch_engine_info
 from simswarm.live.story import watch_records
 from simswarm.live.supervisor.following import ObservationLostError
 from simswarm.live.supervisor.processes import find_api_processes
@@ -133,3 +137,34 @@ def test_a_swarm_without_hosts_has_no_engine_api(tmp_path: Path, capsys: Any) ->
     printed = capsys.readouterr()
     assert "`simswarm serve` provides a simulated Engine API" in printed.err
     assert printed.out == "false\n", "`eval` must fail, so that no deploy follows it"
+
+
+HEAD = b"HTTP/1.0 %d Status\r\nContent-Type: application/json\r\n\r\n"
+
+
+def request_info(response):
+    client, engine = socket.socketpair()
+    with client, engine:
+        engine.sendall(response)
+        engine.shutdown(socket.SHUT_WR)
+        host = SimpleNamespace(name="m1", open_channel=lambda name: client)
+        return asyncio.run(fetch_engine_info(host))
+
+
+def test_the_response_is_decoded():
+    assert request_info(HEAD % 200 + b'{"Name": "m1"}\n') == {"Name": "m1"}
+
+
+@pytest.mark.parametrize(
+    ("response", "status", "message"),
+    [
+        (b"", 503, "The host of m1 is powered off"),
+        (HEAD % 200 + b'{"Na', 503, "The host of m1 is powered off"),
+        (HEAD % 500 + b'{"message": "no space"}\n', 500, "no space"),
+    ],
+)
+def test_a_missing_truncated_or_failed_response_is_an_error(response, status, message):
+    with pytest.raises(ApiError) as raised:
+        request_info(response)
+    assert raised.value.status == status
+    assert raised.value.message.startswith(message)

@@ -45,8 +45,8 @@ FORBIDDEN_IMPORTS = [
     ("runner.runner", "simswarm.hunt"),
     ("cli.demo", "simswarm.cli.run"),
     ("hunt.search", "tests"),
-    ("runner.fork", "simswarm.analysis.audit"),
-    ("live.runner", "simswarm.analysis.audit"),
+    ("runner.fork", "simswarm.audits"),
+    ("live.runner", "simswarm.audits"),
     *(("swarm.manager.routing", module) for module in IO_MODULES),
 ]
 """Pairs of a module of simswarm and a module that it must not import."""

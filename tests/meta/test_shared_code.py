@@ -9,7 +9,7 @@ import pytest
 
 from tests.paths import ROOT
 
-EXEMPT = ("tests/analysis/audit/", "tests/lab/")
+EXEMPT = ("tests/audits/", "tests/lab/")
 POSSIBLE_IMPORT = re.compile(r"(?<!def )\btest_")
 """Selects the files to parse, because parsing all of them takes seconds."""
 

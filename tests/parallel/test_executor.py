@@ -18,13 +18,13 @@ from pathlib import Path
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.sweep import Sweep, plan
 from simswarm.cli.app import run
 from simswarm.parallel import dask_jobs, executor
 from simswarm.parallel.executor import Workers, describe_version, get_job_result, open_workers
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.base.errors import FailedPrecondition
+from simswarm.sweeps.sweep import Sweep, plan
 from tests.paths import ROOT
 from tests.strategy_files import SCENARIO
 

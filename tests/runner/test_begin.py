@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.explain import explain_task
 from simswarm.check.invariant import Invariant
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.plots.timeline import build_event_labels
+from simswarm.runner.explain import explain_task
 from simswarm.runner.fork import fork_scenario
 from simswarm.runner.interactive import NotConverged
 from simswarm.runner.results.bundle import Bundle, find_first_difference

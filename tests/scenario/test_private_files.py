@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.sweep import plan
 from simswarm.cli.app import run
 from simswarm.runner.cluster import Cluster
 from simswarm.runner.fork import fork_scenario
@@ -17,6 +16,7 @@ from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.scenario.secrets_configs import Files, LockedFiles, StackFiles
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import PrivateFileWarning
+from simswarm.sweeps.sweep import plan
 
 
 @pytest.mark.parametrize(

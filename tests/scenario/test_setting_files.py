@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.job import load_cell_scenario
-from simswarm.analysis.sweep.sweep import plan
 from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.sweeps.job import load_cell_scenario
+from simswarm.sweeps.sweep import plan
 
 EXERCISE = """\
 simswarm: 1

@@ -7,10 +7,10 @@ import warnings
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.sweep import plan
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND
+from simswarm.sweeps.sweep import plan
 
 CHECK = "healthcheck: {test: curl localhost, interval: 1s, retries: 10}"
 UNHEALTHY = "{at: 10s, container: {target: web.1, unhealthy: true}}"

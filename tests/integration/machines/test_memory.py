@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.notes import describe_run
 from simswarm.report.story.story import Story
 from simswarm.report.task_path.follower import TaskPaths
 from simswarm.report.viewer.tracks import MemoryView, Tracks
@@ -16,6 +15,7 @@ from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.shipped import get_shipped_directory
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND
+from simswarm.sweeps.notes import describe_run
 from tests.paths import DATA
 
 REPORT = DATA / "oom-kills" / "memory-runs-out.yaml"

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.explain import explain_task
 from simswarm.cli.explain import _print_explanation
 from simswarm.report.story.story import Story
+from simswarm.runner.explain import explain_task
 from simswarm.swarm.base.time import SECOND
 
 pytestmark = pytest.mark.slow

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 import pytest
 
 import simswarm
-from simswarm.analysis.explain import explain_task
 from simswarm.report.story.story import Story
 from simswarm.runner.cluster import Cluster, CommandFailed
+from simswarm.runner.explain import explain_task
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 

@@ -8,13 +8,13 @@ from matplotlib.figure import Figure
 from matplotlib.text import Text
 
 import simswarm
-from simswarm.analysis.sweep.table import Table
 from simswarm.cli.app import run
 from simswarm.report.plots.band import plot_percentile_band
 from simswarm.report.plots.kinds import PLOTS
 from simswarm.report.plots.sample import Limit, Sample, ecdf
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import InvalidSpec
+from simswarm.sweeps.table import Table
 
 TICK = "cluster.raft.election_tick"
 SCENARIO = """

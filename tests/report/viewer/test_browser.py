@@ -14,8 +14,8 @@ import pytest
 from playwright.sync_api import expect
 
 import simswarm
-from simswarm.analysis.audit.output.page.document import render_audit_page
-from simswarm.analysis.audit.summary import summarize
+from simswarm.audits.output.page.document import render_audit_page
+from simswarm.audits.summary import summarize
 from simswarm.cli.app import run as run_command
 from simswarm.report.viewer import (
     Heading,
@@ -30,7 +30,7 @@ from simswarm.report.viewer import (
     build_swarm_page,
 )
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from tests.analysis.audit.audited import InProcess, audited
+from tests.audits.audited import InProcess, audited
 from tests.browsers import assert_accessible, open_chromium, serious_findings
 from tools.pictures import ROOT, write_examples
 

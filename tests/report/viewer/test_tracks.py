@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.explain import explain_task
 from simswarm.report.viewer.tracks import Tracks
+from simswarm.runner.explain import explain_task
 from simswarm.swarm.base.time import SECOND
 from tests.records import make_record
 from tests.report.viewer.track_states import states

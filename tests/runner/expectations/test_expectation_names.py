@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from simswarm.analysis.sweep.job import measure
-from simswarm.analysis.sweep.sweep import plan
 from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.hunt.swarm.simplifications import build_scenario_shrinker
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.model.expect import derive_expectation_names
 from simswarm.swarm.base.errors import ScenarioError
+from simswarm.sweeps.job import measure
+from simswarm.sweeps.sweep import plan
 
 FILE = """
 simswarm: 1

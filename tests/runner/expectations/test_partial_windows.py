@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.job import Cell, Job, run_job
-from simswarm.analysis.sweep.sweep import build_summary_rows, summarise
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.sweeps.job import Cell, Job, run_job
+from simswarm.sweeps.sweep import build_summary_rows, summarise
 
 BASE = """
 simswarm: 1

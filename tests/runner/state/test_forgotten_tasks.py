@@ -3,8 +3,8 @@
 import pytest
 
 import simswarm
-from simswarm.analysis.explain import explain_task
 from simswarm.report.task_path import format_task_path
+from simswarm.runner.explain import explain_task
 from simswarm.swarm.base.time import SECOND
 
 SCENARIO = """\

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.notes import describe_run
 from simswarm.report.story.story import Story
+from simswarm.sweeps.notes import describe_run
 
 pytestmark = pytest.mark.slow
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.notes import describe_run
+from simswarm.sweeps.notes import describe_run
 
 
 @pytest.mark.parametrize(

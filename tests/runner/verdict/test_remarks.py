@@ -1,7 +1,7 @@
 """Unmet premises, notes and assumptions are remarks, which programs select by their codes."""
 
 import simswarm
-from simswarm.analysis.sweep.notes import describe_run
+from simswarm.sweeps.notes import describe_run
 
 SCENARIO = """
 simswarm: 1

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import simswarm
-from simswarm.analysis.sweep.notes import describe_run
 from simswarm.report.task_path.text import explain_task_path
+from simswarm.sweeps.notes import describe_run
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ this is exactly what it saw.
     ranks     recent failures (if 5 or more), active tasks of the service, all active tasks;
               only `spread` ranks nodes and obeys placement preferences
 
-The time of the decision is determined in `analysis/explain.py`.
+The time of the decision is determined in `runner/explain.py`.
 """
 
 from __future__ import annotations

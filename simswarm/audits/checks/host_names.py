@@ -1,0 +1,134 @@
+"""Checks the host names in a service's settings that stand for no service, or for several."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from simswarm.audits.checks.deploy import DeployWeakness
+from simswarm.audits.checks.reachability import list_call_assumptions
+from simswarm.audits.experiments.setup import Setup
+from simswarm.audits.experiments.transition import Transition
+from simswarm.audits.experiments.weakness import Weakness
+from simswarm.audits.inputs.audit_input import AuditInput
+from simswarm.scenario.host_names import Mention
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.programs.inference import find_used_hosts
+from simswarm.scenario.programs.reachability import find_required_hosts, find_unknown_hosts
+from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.swarm.model.networks import extract_service_name
+
+_DECLARE_CALLS = "if that is intended, list the real calls under applications.SERVICE.calls"
+
+
+class _BrokenCall(NamedTuple):
+    """A setting whose host resolved in the old version, but names no service in the new one."""
+
+    caller: KnownService
+    mention: Mention
+    """The host in the new version."""
+    callee: KnownService
+    """The service that the setting named in the old version."""
+    is_host_unchanged: bool
+
+
+def _get_declared_hosts(audit_input: AuditInput, caller: KnownService) -> list[str] | None:
+    calls = audit_input.scenario.applications.get(caller.name, Application()).calls
+    return None if calls is None else [name for call in calls for name in call.names]
+
+
+def list_unknown_hosts(audit_input: AuditInput) -> Iterator[tuple[KnownService, Mention]]:
+    """Yield each service with a single-label host that it needs, but that nothing declares."""
+    services = Services(audit_input.scenario)
+    nodes = {node.name.lower() for node in audit_input.scenario.cluster.machines}
+    for caller in services:
+        if _get_declared_hosts(audit_input, caller) is None:
+            for mention in find_unknown_hosts(caller, services):
+                if mention.host.lower() not in nodes:
+                    yield caller, mention
+
+
+def describe_ambiguous_hosts(setup: Setup) -> Iterator[str]:
+    """Yield a note for each needed name that several stacks give to a service."""
+    services = setup.services
+    for caller in services:
+        hosts = _get_declared_hosts(setup.audit_input, caller)
+        if hosts is None:
+            hosts = [mention.host for mention in find_required_hosts(caller, services)]
+        for host in dict.fromkeys(hosts):
+            owners = services.resolve_from_caller(host, caller)
+            # Swarm adds the short name by itself, whereas a common alias is deliberate.
+            is_implicit = any(
+                owner.short_name.lower() == extract_service_name(host) for owner in owners
+            )
+            if is_implicit and len({owner.stack for owner in owners}) > 1:
+                names = " and ".join(owner.name for owner in owners)
+                meant = services.find_meant_by_caller(host, caller)[0]
+                yield (
+                    f"assumed that {caller.name} reaches {meant.name} as '{host}', but {names} "
+                    "share that name on its networks; use the full name, or separate networks"
+                )
+
+
+def _find_broken_calls(
+    old: AuditInput, new: AuditInput, transition: Transition
+) -> Iterator[_BrokenCall]:
+    services = Services(old.scenario)
+    for caller, unknown in list_unknown_hosts(new):
+        change = transition.changes.get(caller.name)
+        before = services.by_name.get(caller.name if change is None else change.before.name)
+        if before is None:
+            continue
+        # The new settings come first: if the old version resolved them, the name itself is gone.
+        calls = (
+            _BrokenCall(caller, mention if is_unchanged else unknown, callee, is_unchanged)
+            for spec, is_unchanged in ((caller.spec, True), (before.spec, False))
+            for mention in find_used_hosts(before, spec, services)
+            if mention.setting == unknown.setting
+            for callee in services.resolve_from_caller(mention.host, before)
+        )
+        if call := next(calls, None):
+            yield call
+
+
+def check_lost_hosts(
+    old: AuditInput, new: AuditInput, transition: Transition
+) -> tuple[list[DeployWeakness], list[str]]:
+    """Return the weaknesses and "not checked" lines for hosts that only the old version resolves.
+
+    `old` and `new` are the complete stacks, including the services that `transition` omits.
+    """
+    weaknesses = []
+    unchecked = []
+    for caller, mention, callee, is_host_unchanged in _find_broken_calls(old, new, transition):
+        if not is_host_unchanged:
+            continue
+        if caller.name not in transition.changes or callee.name not in transition.old.profiles:
+            unchecked.append(f"whether {_describe_lookup(caller, mention, callee)}")
+            continue
+        weakness = Weakness(
+            "unreachable",
+            f"{caller.name} can't reach {mention.host}, so every call fails",
+            f"the new version has no service or alias of that name ({mention.evidence})",
+            ("command",) if mention.place == "command" else ("environment",),
+            assumptions=list_call_assumptions(caller, mention.host, is_declared=False),
+            subjects=(mention.host,),
+        )
+        advice = f"use the new name, or keep {mention.host} as a network alias"
+        weaknesses.append(DeployWeakness(caller.name, weakness, advice))
+    return weaknesses, unchecked
+
+
+def describe_new_hosts(old: AuditInput, new: AuditInput, transition: Transition) -> Iterator[str]:
+    """Yield a note for each setting that named a service, and now has another, unknown host."""
+    for caller, mention, callee, is_host_unchanged in _find_broken_calls(old, new, transition):
+        if not is_host_unchanged:
+            yield f"assumed that {_describe_lookup(caller, mention, callee)}"
+
+
+def _describe_lookup(caller: KnownService, mention: Mention, callee: KnownService) -> str:
+    host = f"the host in {mention.place}" if mention.is_redacted else mention.evidence
+    return (
+        f"{caller.name} can resolve {host}: it names no service, but the old version named "
+        f"{callee.name}; {_DECLARE_CALLS}"
+    )

@@ -1,0 +1,200 @@
+"""Turns the arguments of an audit into stacks, and matches their older versions to them."""
+
+from __future__ import annotations
+
+import os
+import posixpath
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple, TypeAlias
+
+from simswarm.audits.inputs.options import InputOptions
+from simswarm.audits.inputs.paths import StackPaths
+from simswarm.audits.inputs.untrusted import build_file_allowlist
+from simswarm.docker.compose.client import NEWEST_CLIENT, client
+from simswarm.docker.compose.yaml import StackDocument
+from simswarm.scenario.loading.stack_files import FOLDER
+from simswarm.scenario.loading.stacks import NamespacedFiles
+from simswarm.scenario.secrets_configs import Namespace
+from simswarm.scenario.text.files import read_text
+from simswarm.swarm.base.errors import ScenarioError
+
+STACK_NAME = re.compile(r"[A-Za-z0-9]+([-_]+[A-Za-z0-9]+)*")
+"""The stack names with which Docker accepts the names of the services."""
+_NAMED_FORM = "NAME=FILE, as in: wiki=wiki.yml forum=forum.yml"
+
+Files: TypeAlias = str | Path | Sequence[str | Path]
+Stacks: TypeAlias = Files | Mapping[str, Files]
+"""The stacks in a Python call: a file, files to merge, or the files by stack name."""
+
+
+class StackArgument(NamedTuple):
+    """The files of one stack, as the user specified them."""
+
+    paths: tuple[Path, ...]
+    name: str = ""
+    """The stack's name, or "" if the user didn't give one."""
+
+
+class NameChange(NamedTuple):
+    """The different names that the user gave to two versions of a stack."""
+
+    old: str
+    new: str
+
+
+class OldStacks(NamedTuple):
+    """The stacks given with `--against`."""
+
+    matched: StackPaths
+    """The older versions of the current stacks; empty if there is none."""
+    unmatched: Sequence[Path] = ()
+    """The first file of each old stack that has no current version."""
+    name_changes: Sequence[NameChange] = ()
+    """The matched stacks whose two versions have different names."""
+
+
+def split_file_list(text: str) -> tuple[Path, ...]:
+    """Split `a.yml,b.yml` into its files, as Docker does for the value of `-c`.
+
+    Raises:
+        ScenarioError: A file name is empty.
+    """
+    if os.path.exists(text):
+        return (Path(text),)
+    names = text.split(",")
+    if not all(name.strip() for name in names):
+        raise ScenarioError(
+            f"'{text}' contains an empty file name; to merge files, join them with a comma and "
+            "no space: a.yml,b.yml"
+        )
+    return tuple(map(Path, names))
+
+
+def list_stack_arguments(stacks: Stacks) -> list[StackArgument]:
+    """Convert the stacks in a Python call to arguments."""
+    arguments = []
+    for name, files in stacks.items() if isinstance(stacks, Mapping) else [("", stacks)]:
+        if isinstance(files, str):
+            paths = split_file_list(files)
+        else:
+            paths = (files,) if isinstance(files, Path) else tuple(map(Path, files))
+        if not paths:
+            raise ScenarioError("expected a stack file, but the list of files is empty")
+        arguments.append(StackArgument(paths, name))
+    return arguments
+
+
+def select_stacks(stacks: Sequence[StackArgument], options: InputOptions) -> StackPaths:
+    """Return the stacks that arguments stand for. A single stack is simulated without a name.
+
+    Raises:
+        ScenarioError: A path is a directory, or a name is invalid or missing.
+    """
+    _require_files(stacks, options)
+    _require_valid_names(stacks, is_name_needed=len(stacks) > 1)
+    if len(stacks) == 1:
+        return stacks[0].paths
+    # Stacks share a relative bind mount exactly if it is the same directory in the checkout.
+    directories = [Path(os.path.abspath(stack.paths[0])).parent for stack in stacks]
+    root = os.path.commonpath(directories)
+    selected = {}
+    for (paths, name), directory in zip(stacks, directories, strict=True):
+        simulated = posixpath.join(FOLDER, *directory.relative_to(root).parts)
+        selected[name] = NamespacedFiles(paths, Namespace(name=name, directory=simulated))
+    return selected
+
+
+def select_old_stacks(
+    arguments: Sequence[StackArgument], current: Sequence[StackArgument], options: InputOptions
+) -> OldStacks:
+    """Return the older versions of the `current` stacks, with the names and directories of those.
+
+    An empty file stands for one that didn't exist yet.
+
+    Raises:
+        ScenarioError: A path is a directory, or a name is invalid or missing.
+    """
+    _require_files(arguments, options)
+    filled = (stack._replace(paths=_drop_empty_files(stack.paths)) for stack in arguments)
+    old = [stack for stack in filled if stack.paths]
+    if not old:
+        return OldStacks(())
+    is_single = len(arguments) == len(current) == 1
+    _require_valid_names(old, is_name_needed=not is_single)
+    _require_valid_names(current, is_name_needed=not is_single)
+    older = {current[0].name: old[0]} if is_single else _match_stacks(old, current)
+    unmatched = [stack.paths[0] for stack in old if stack not in older.values()]
+    name_changes = [
+        NameChange(stack.name, name)
+        for name, stack in older.items()
+        if name and stack.name and name != stack.name
+    ]
+    selected = select_stacks(current, options)
+    if not isinstance(selected, Mapping):
+        return OldStacks(older[current[0].name].paths if older else (), unmatched, name_changes)
+    matched = {name: replace(selected[name], paths=stack.paths) for name, stack in older.items()}
+    return OldStacks(matched, unmatched, name_changes)
+
+
+def _match_stacks(
+    old: Sequence[StackArgument], current: Sequence[StackArgument]
+) -> dict[str, StackArgument]:
+    """Return the older version of each current stack that has one.
+
+    A stack with a new name would start with empty volumes, so it is matched by its services.
+    """
+    by_name = {stack.name: stack for stack in old}
+    names = {stack.name for stack in current}
+    spare = {stack: _read_service_keys(stack) for stack in old if stack.name not in names}
+    matched = {}
+    for stack in current:
+        if stack.name in by_name:
+            matched[stack.name] = by_name[stack.name]
+        elif spare:
+            services = _read_service_keys(stack)
+            common = {other: len(keys & services) for other, keys in spare.items()}
+            if common[closest := max(common, key=common.__getitem__)]:
+                matched[stack.name] = closest
+                del spare[closest]
+    return matched
+
+
+def _read_service_keys(stack: StackArgument) -> set[str]:
+    files = (StackDocument(*read_text(path), client(NEWEST_CLIENT)).data for path in stack.paths)
+    sections = (file.get("services") for file in files if isinstance(file, Mapping))
+    return {key for section in sections if isinstance(section, Mapping) for key in section}
+
+
+def _drop_empty_files(paths: Sequence[Path]) -> tuple[Path, ...]:
+    return tuple(path for path in paths if read_text(path)[0].strip())
+
+
+def _require_files(stacks: Sequence[StackArgument], options: InputOptions) -> None:
+    paths = [path for stack in stacks for path in stack.paths]
+    if not paths:
+        raise ScenarioError("expected at least one stack file")
+    if not options.allow_outside_files:  # refuse links out of the project before anything is read
+        build_file_allowlist((), paths)
+    if directory := next(filter(os.path.isdir, paths), None):
+        raise ScenarioError(
+            f"{directory} is a directory; give a stack file, or each of several as {_NAMED_FORM}"
+        )
+
+
+def _require_valid_names(stacks: Sequence[StackArgument], *, is_name_needed: bool) -> None:
+    names = [stack.name for stack in stacks]
+    for paths, name in stacks:
+        if not name and is_name_needed:
+            raise ScenarioError(
+                f"{paths[0]} needs a stack name, since there are several stacks; write "
+                f"{_NAMED_FORM}. To merge files into one stack, join them with a comma: a.yml,b.yml"
+            )
+        if name == "services":  # In a scenario, it would be taken for the key of an inline stack.
+            raise ScenarioError("the audit doesn't support the stack name 'services'")
+        if name and not STACK_NAME.fullmatch(name):
+            raise ScenarioError(f"'{name}' is not a stack name; use letters, digits, - and _")
+        if name and names.count(name) > 1:
+            raise ScenarioError(f"two stacks are named '{name}'; to merge files, write a.yml,b.yml")

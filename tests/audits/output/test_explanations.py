@@ -1,0 +1,70 @@
+"""The report explains its table, and its hints can be followed."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from simswarm.audits.inputs.options import InputOptions
+from simswarm.audits.inputs.reading import read_audit_input
+from simswarm.audits.output.page.table import render_table
+from simswarm.audits.output.saving import save_generated_file, suggest_override_name
+from simswarm.audits.output.text_report import TextReport
+from simswarm.audits.summary import summarize
+from tests.audits.audited import diagnosed, subject_of
+
+ONE_NODE = {"managers": 1, "workers": 0}
+CACHE = {"image": "redis:7", "command": "redis-server --save ''", "volumes": ["data:/data"]}
+
+
+@pytest.mark.slow
+def test_the_data_loss_of_a_cache_with_a_volume_is_in_the_table(tmp_path):
+    report = diagnosed(tmp_path, {"cache": CACHE}, cluster=ONE_NODE)
+    assert report.effects["cache"]["deploy"].has_lost_data
+
+
+@pytest.mark.slow
+def test_declared_data_that_is_never_written_is_a_finding(tmp_path):
+    declared = {"cache": {"state": "volume"}}
+    report = diagnosed(tmp_path, {"cache": CACHE}, cluster=ONE_NODE, applications=declared)
+    assert report.findings[0].cause == "its command turns persistence off"
+
+
+@pytest.mark.slow
+def test_the_table_says_that_no_requests_were_sent(tmp_path):
+    worker = {"image": "worker:1", "deploy": {"replicas": 2, "update_config": {"delay": "30s"}}}
+    report = diagnosed(tmp_path, {"worker": worker}, cluster=ONE_NODE)
+    lines = list(TextReport(report, summarize(report), None).format_body())
+    assert "No requests were sent to worker, so a deploy may still fail some." in lines
+
+
+@pytest.mark.slow
+def test_the_table_names_the_dependency_that_is_down(tmp_path):
+    web = {"image": "web:1", "ports": ["80:80"], "deploy": {"mode": "global"}}
+    web["environment"] = {"DATABASE_URL": "postgres://db:5432/shop"}
+    services = {"web": web, "db": {"image": "postgres:16"}}
+    report = diagnosed(tmp_path, services, cluster={"managers": 3, "workers": 0})
+    assert report.effects["web"]["node failure"].seconds == 0
+    note = "Requests to web can still fail while db is down."
+    assert note in TextReport(report, summarize(report), None).format_body()
+    assert note in render_table(report, summarize(report))
+
+
+@pytest.mark.slow
+def test_a_volume_of_one_letter_is_to_be_renamed(tmp_path):
+    report = diagnosed(tmp_path, {"cache": CACHE | {"volumes": ["s:/data"]}})
+    assert report.entries[0].advice.startswith("rename the volume s")
+    assert "--on" not in report.unchecked[0]
+
+
+def test_the_suggested_override_is_no_file_of_the_user(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    origins = subject_of(tmp_path, {"cache": CACHE}).origins
+    save_generated_file(Path("fixes.yml"), 'version: "3.9"\nservices: {}')
+    assert suggest_override_name(origins) == "fixes.yml"
+    as_input = read_audit_input([Path("stack.yml"), Path("fixes.yml")], InputOptions()).origins
+    assert suggest_override_name(as_input) == "fixes2.yml"
+    Path("fixes.yml").write_text("edited")
+    Path("fixes2.yml").write_text("edited")
+    assert suggest_override_name(origins) == "fixes3.yml"

@@ -1,0 +1,86 @@
+"""A sweep's figure shows each run, and phases appear in the order in which they happen."""
+
+from pathlib import Path
+
+import pytest
+
+import simswarm
+from simswarm.cli.app import run
+from simswarm.report.plots.figure import read_csv
+from simswarm.sweeps.table import Table
+
+STOP_FIRST = """
+simswarm: 1
+begin: converged
+until: 40s
+cluster: {managers: 1, workers: 1}
+stack: {services: {web: {image: "web:1", deploy: {replicas: 1}}}}
+events: [{id: it, at: 5s, update: {service: web, image: "web:2"}}]
+expect: [{converged: {after: it}}]
+"""
+
+
+def build_table(*runs):
+    """Return a table of runs with these phases. A run with `placement` never converged."""
+    rows = []
+    for phases in runs:
+        column = "converged.waited" if "placement" in phases else "converged"
+        row = {"cluster.workers": 2, "verdict": "pass", "notes": [], column: sum(phases.values())}
+        rows.append(row | {f"converged.phase.{key}": time for key, time in phases.items()})
+    return Table("it", ("cluster.workers",), ("converged",), rows, None)
+
+
+MIXED = build_table({"placement": 20}, {"election": 10, "detection": 30}, {"election": 12})
+
+
+def test_the_mean_of_phases_is_drawn_above_each_run():
+    (axes,) = MIXED.plot(kind="phases").figure.axes
+    outlines = [patch.get_data().values for patch in axes.patches if patch.get_gid() == "outline"]
+    assert [list(ends) for ends in outlines] == [pytest.approx([24]), [12, 40, 20]]
+    assert [text.get_text() for text in axes.texts] == ["mean > 24 s"]
+    assert axes.get_yticklabels()[0].get_text() == "workers=2\n3 runs, 1 never converged (▶)"
+    assert [list(line.get_xdata()) for line in axes.lines] == [[20]]
+
+
+def test_a_median_is_drawn_beside_each_run():
+    figure = MIXED.plot(by="workers").figure
+    marks = [mark for mark in figure.axes[0].collections if mark.get_gid() == "runs"]
+    assert [mark.get_offsets().tolist() for mark in marks] == [[[2, 40], [2, 12]], [[2, 20]]]
+    notes = figure.legends[0].get_title().get_text()
+    assert "3 runs per point" in notes
+    assert "at 2: 1 run > 20 s" in notes
+
+
+def test_a_sweep_orders_its_phases_as_most_runs_do():
+    usual = {"registration": 3, "stop": 1}
+    table = build_table({"stop": 1, "registration": 3}, usual, usual, {"election": 9, **usual})
+    (legend,) = table.plot(kind="phases").figure.legends
+    assert [text.get_text() for text in legend.get_texts()] == ["election", "registration", "stop"]
+
+
+@pytest.mark.slow
+def test_a_stop_first_update_lists_stop_before_start():
+    done = simswarm.run(STOP_FIRST)
+    (converged,) = done.expectations
+    assert converged.periods[0][0] == "start"
+    labels = [label.get_text() for label in done.plot("phases").figure.axes[0].get_yticklabels()]
+    for names in (list(converged.phases), [label.split()[0] for label in labels]):
+        assert names.index("stop") < names.index("start")
+
+
+@pytest.mark.slow
+def test_a_saved_sweep_keeps_the_order_and_prints_the_statistic_of_its_figure(
+    tmp_path, monkeypatch, capsys
+):
+    monkeypatch.chdir(tmp_path)
+    Path("it.yaml").write_text(STOP_FIRST)
+    run(["sweep", "it.yaml", "--seeds", "1..2", "-j", "1", "--grid", "cluster.workers=1,2"])
+    capsys.readouterr()
+    assert run(["plot", "last", "--kind", "phases", "--out", "it.csv"]) == 0
+    text = capsys.readouterr().err
+    assert "workers=1: 2 runs  mean " in text
+    assert "p50" not in text
+    phases = list(simswarm.run(STOP_FIRST).expectations[0].phases)
+    assert [name for name in read_csv(Path("it.csv"))[0] if name in phases] == phases
+    assert run(["plot", "last", "--by", "workers", "--out", "it.csv"]) == 0
+    assert "workers=1: 2 runs  p10 " in capsys.readouterr().err
