@@ -1,4 +1,4 @@
-"""Choosing, checking and planning machines, and machines that stop responding; without an engine."""
+"""Choosing, checking and planning machines, and those that stop responding, without an engine."""
 
 from __future__ import annotations
 

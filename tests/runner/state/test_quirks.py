@@ -1,4 +1,4 @@
-"""The documentation lists every quirk of Docker, and a check or the story refers to each of them."""
+"""The documentation lists every quirk of Docker, and a check or the story refers to each."""
 
 from __future__ import annotations
 
