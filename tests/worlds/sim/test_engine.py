@@ -24,7 +24,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.model.versions import get_version_rules
 from simswarm.worlds.sim.distributions import Fixed, Uniform
-from simswarm.worlds.sim.machine.engine import LOOKUP_TIME, REMOVE_TIME
+from simswarm.worlds.sim.machine.engine import LOOKUP_TIME, REMOVE_TIME, SIMULATED_PID
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 from simswarm.worlds.sim.machine.images import (
     CREATE_TIME,
@@ -230,7 +230,9 @@ def test_a_container_that_is_never_healthy_fails_after_its_retries_and_keeps_run
     assert bench.when[start] == began + 500 * MILLISECOND + after * SECOND
     assert bench.engine.containers[container].running
     assert bench.acts[-1] == ("unhealthy", "t1", None)
-    assert bench.events == [(began + 500 * MILLISECOND, ContainerHealthPending(container, "t1", 1))]
+    assert bench.events == [
+        (began + 500 * MILLISECOND, ContainerHealthPending(container, "t1", SIMULATED_PID))
+    ]
 
 
 def test_without_a_start_waiting_an_unhealthy_container_is_an_event():
@@ -242,7 +244,7 @@ def test_without_a_start_waiting_an_unhealthy_container_is_an_event():
     bench.wait()
     assert start not in bench.results
     assert [occurrence for _, occurrence in bench.events] == [
-        ContainerHealthPending(container, "t1", 1),
+        ContainerHealthPending(container, "t1", SIMULATED_PID),
         ContainerUnhealthy(container, "t1"),
     ]
 
@@ -255,7 +257,7 @@ def test_a_container_that_dies_while_starting_is_reported_after_the_starts_outco
     bench.run(StartContainer(container, "t1"))
     bench.wait()
     assert bench.order == [
-        ContainerHealthPending(container, "t1", 1),
+        ContainerHealthPending(container, "t1", SIMULATED_PID),
         Failed("task: non-zero exit (3)", exit_code=3),
         ContainerDied(container, "t1", 3),
     ]

@@ -20,7 +20,7 @@ from simswarm.swarm.base.engine import (
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.model.versions import get_version_rules
 from simswarm.worlds.sim.distributions import Fixed, Uniform
-from simswarm.worlds.sim.machine.engine import LOOKUP_TIME
+from simswarm.worlds.sim.machine.engine import LOOKUP_TIME, SIMULATED_PID
 from simswarm.worlds.sim.machine.health import predict_first_health_result
 from simswarm.worlds.sim.machine.images import ImageBehaviour
 from tests.worlds.sim.engine_harness import GRACE, Bench
@@ -178,7 +178,7 @@ def test_a_program_with_a_missing_dependency_exits_with_1(after, health):
     container = server.container
     assert container.ended - container.started == (after or 0) + LOOKUP_TIME
     assert (server.listening, server.health) == ([], (None, None))
-    awaits = [ContainerHealthPending(container.id, "t1", 1)] if health else []
+    awaits = [ContainerHealthPending(container.id, "t1", SIMULATED_PID)] if health else []
     assert [event for _, event in server.events] == [*awaits, ContainerDied(container.id, "t1", 1)]
 
 
@@ -228,7 +228,7 @@ def test_a_healthy_container_turns_unhealthy_after_its_retries(others, unhealthy
     server.wait()
     assert server.health == (2, unhealthy)
     assert [event for _, event in server.events] == [
-        ContainerHealthPending(server.container.id, "t1", 1),
+        ContainerHealthPending(server.container.id, "t1", SIMULATED_PID),
         ContainerUnhealthy(server.container.id, "t1"),
     ]
     assert [line.text for line in server.container.log()][1:] == [
