@@ -6,8 +6,8 @@ Each kind of work needs a cause, or has a limit:
     any other write          a few per object, until a task advances or an external event occurs
     a new task               a few per slot, until its service or a node changes, one of the
                              service's tasks ends, or a leader is elected
-    a certificate renewal    half of the lifetime has passed, the node's role has changed,
-                             a rotation was requested, or the unlock key has changed
+    a certificate renewal    half of the lifetime has passed, the node's role or desired role has
+                             changed, a rotation was requested, or the unlock key has changed
     an election              a fault, or a change of the managers
     a closed session         the same, an election, a new certificate, or the node's removal
     a heartbeat              the heartbeat period has elapsed
@@ -224,6 +224,9 @@ class WorkStaysWithinBounds(TimedCheck):
                 if isinstance(old, Node) and _is_reason_to_renew(item, old):
                     # Allow two renewals: the node may be notified again after the first.
                     self._renewals[item.id] -= 2
+                if isinstance(old, Node) and item.spec.role != old.spec.role:
+                    # The node asks once when its desired role changes, even if its role hasn't yet.
+                    self._renewals[item.id] -= 1
             case Cluster(), _:
                 least, most = _compute_heartbeat_range(item)
                 shortest, longest = self._heartbeats
