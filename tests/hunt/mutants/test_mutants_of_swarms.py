@@ -177,7 +177,7 @@ SHOWN = {
     "O36": swarm(
         "replicas: 2",
         "{at: 10s, docker: node demote m3}",
-        expect='{name: demoted, at_end: "raft.members == 2"}',
+        expect='{name: demoted, always: "raft.members == 2", during: 11s..end}',
         managers=3,
         until="25s",
     ),

@@ -16,7 +16,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:a1c95139a91878832321f3ecbdf31edbab847244d3be4e26a1f7897735eeb046"
+DIGEST = "sha256:1d3a0b29ff0192c972e76ed5ba375a91f2c3aae449348db9a4e680d14112e5b5"
 STORY = Path(__file__).with_name("control-plane.txt")
 SMALL = """\
 simswarm: 1
