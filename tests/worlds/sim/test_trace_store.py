@@ -8,6 +8,7 @@ import pytest
 
 import simswarm
 from simswarm.swarm.base.trace.kinds import CLASSES
+from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim import trace_store
 from tests.records import make_full_record, make_record
 
@@ -41,10 +42,12 @@ def test_a_run_with_a_spilled_trace_has_the_same_records(monkeypatch):
 def test_memory_does_not_grow_beyond_the_limit(monkeypatch):
     monkeypatch.setattr(trace_store, "BLOCKS_IN_MEMORY", 1)
     store, used = trace_store.TraceStore(), []
+    # `make_record` evaluates type hints, whose garbage would be measured too.
+    record = make_record(0, "m1", "event")
     tracemalloc.start()
     for _ in range(6):
         for t in range(trace_store.BLOCK):
-            store.append(make_record(t, "m1", "event", (("text", f"number {t}"),)))
+            store.append(replace(record, t_ns=t, text=f"number {t}"))
         used.append(tracemalloc.get_traced_memory()[0])
     tracemalloc.stop()
     assert used[-1] < 2 * used[0]
