@@ -17,7 +17,7 @@ from simswarm.report.impact import ASCII, UNICODE, format_impact_table
 from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.time import MILLISECOND, SECOND
-from simswarm.testing import SETTINGS, scenarios
+from simswarm.testing import scenarios
 
 ON_WORKERS = {"placement": {"constraints": ["node.role == worker"]}}
 
@@ -140,7 +140,7 @@ STACK = {
 
 
 @pytest.mark.slow
-@settings(SETTINGS, max_examples=20, derandomize=True)
+@settings(max_examples=20)
 @given(scenarios(stack=STACK, operations=False, min_events=2))
 def test_the_impact_is_what_the_engines_themselves_hold(example):
     runner = ScenarioRunner(simswarm.load_scenario(example.text), RunOptions(until=150 * SECOND))

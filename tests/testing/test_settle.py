@@ -7,12 +7,12 @@ import simswarm
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MILLISECOND
-from simswarm.testing import SETTINGS, SwarmMachine, faults, scenarios
+from simswarm.testing import SwarmMachine, faults, scenarios
 from simswarm.testing.failures import CheckFailed
 
 
 @given(scenarios(managers=3, workers=0, max_services=0, faults=[faults.partition], settle="1s"))
-@settings(SETTINGS, max_examples=5, derandomize=True)
+@settings(max_examples=5)
 def test_an_explicit_deadline_counts_from_the_end_of_the_last_fault(scenario):
     *partitions, healed = load_scenario(str(scenario)).events
 

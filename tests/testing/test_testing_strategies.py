@@ -40,7 +40,7 @@ secrets:
 
 @pytest.mark.slow
 @given(scenarios(managers=[1, 3, 5], workers=[0, 2]))
-@settings(max_examples=40, deadline=None, derandomize=True)
+@settings(max_examples=40)
 def test_generated_scenarios_run_and_converge(scenario):
     run = simulate(scenario)
     assert run.verdict == "pass"
@@ -48,7 +48,7 @@ def test_generated_scenarios_run_and_converge(scenario):
 
 @pytest.mark.slow
 @given(st.data())
-@settings(max_examples=15, deadline=None, derandomize=True)
+@settings(max_examples=15)
 def test_the_text_of_a_generated_scenario_is_complete(data):
     scenario = data.draw(scenarios())
     assert simswarm.run(scenario.text).digest == simulate(scenario).digest

@@ -44,7 +44,7 @@ def errors(done, start, end):
     at=st.integers(1000, 5000),
     timeout=st.integers(1, 8),
 )
-@settings(max_examples=12, deadline=None, derandomize=True)
+@settings(max_examples=12)
 def test_an_optional_call_uses_up_the_time_of_its_request(loss, connections, at, timeout):
     events = [{"at": f"{at}ms", **loss}]
     done = call_cache(events, "30s", f"{timeout}s", optional=True, connections=connections)

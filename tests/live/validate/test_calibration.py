@@ -123,7 +123,7 @@ def test_containers_from_before_the_timeline_count_only_without_others(tmp_path,
 )
 @example(start=500, workers=0, replicas=1, event="scale: {web: 31}")
 @example(start=4000, workers=1, replicas=8, event="crash: w1")
-@settings(max_examples=8, deadline=None, derandomize=True)
+@settings(max_examples=8)
 def test_the_start_of_a_burst_is_found_without_the_wait_for_the_engine(
     tmp_path_factory, start, workers, replicas, event
 ):
