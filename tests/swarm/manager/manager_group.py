@@ -58,6 +58,13 @@ def identity(name: str) -> Identity:
     return Identity(name, f"id-{name}", role, "cluster-1")
 
 
+class FakeLogBroker:
+    """A log broker without subscriptions."""
+
+    def forget(self, caller: object) -> None:
+        """Do nothing. The leader calls this whenever a follower gives up a forwarded call."""
+
+
 class FakeLoop:
     """A leader-only control loop that records its inputs."""
 
@@ -70,6 +77,7 @@ class FakeLoop:
         self.received: list[tuple[Route, Any]] = []
         self.lost: list[str] = []
         self.stopped = False
+        self.logs = FakeLogBroker()
 
     def start(self) -> None:
         self.lead.out.set_timer(TimerKey("fake", self.lead.epoch, "beat"), 60 * SECOND)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from simswarm.swarm.base.time import MILLISECOND, SECOND
@@ -142,6 +142,7 @@ class Watcher:
 @pytest.mark.slow
 @settings(max_examples=160)
 @given(st.integers(0, 1000), logs, st.lists(actions, max_size=40))
+@example(0, RaftSettings(), [("call", "m2"), ("cut", ("m1", "m2")), ("wait", 1)])
 def test_mgr13_nothing_acknowledged_is_lost_and_all_managers_end_equal(seed, raft, script):
     chaos = Chaos(seed, raft)
     chaos.run(script)
