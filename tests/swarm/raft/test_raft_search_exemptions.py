@@ -87,6 +87,16 @@ def last_voter_loses_the_commit_index_of_a_removal():
     come_to_rest(connect(group, 1))
 
 
+def leader_is_elected_in_the_previous_configuration():
+    group = start(4, check_quorum=False)
+    commit(group, remove(4))
+    group.restart(group.hosts[1])
+    group.campaign(group.hosts[1])
+    while not group.hosts[1].is_leader:
+        group.advance(1)
+    come_to_rest(connect(group, 1, 2))
+
+
 def voter_misses_the_addition_of_the_candidate():
     group = start(3)
     isolate_with_a_high_term(group, 3)
@@ -120,6 +130,7 @@ CASES = {
     "is_read_losable": (forwarded_read_is_lost, "all reads have ended"),
     "is_pause_unsafe": (lease_holder_is_cut_off, "no leader is elected during a lease"),
     "get_stale_membership": (last_voter_loses_the_commit_index_of_a_removal, NO_LEADER),
+    "is_leader_outdated": (leader_is_elected_in_the_previous_configuration, "applied everything"),
     "is_candidate_ignored": (voter_misses_the_addition_of_the_candidate, NO_LEADER),
     "is_leader_ignored": (voter_misses_the_addition_of_the_leader, NO_LEADER),
     "count_unstable_ticks": (partition_ends_just_before_the_quorum_check, "a group stays at rest"),

@@ -63,6 +63,8 @@ class BareQuorum:
         self._complete(history.membership)
         if stale := exemptions.get_stale_membership(history, candidate):
             self._complete(stale)
+        if newest.is_leader and exemptions.is_leader_outdated(history, newest):
+            self._complete(newest.raft.membership)
         self._shorten_stall(candidate, newest)
         if not newest.is_leader or len(self.ids) > len(hosts):
             return None

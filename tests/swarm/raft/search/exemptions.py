@@ -54,6 +54,15 @@ def get_stale_membership(history: History, candidate: Host) -> Membership | None
     return None if membership == history.membership else membership
 
 
+def is_leader_outdated(history: History, leader: Host) -> bool:
+    """Return True if a leader stays in an outdated configuration until that has a quorum, too.
+
+    A member that has lost its commit index can be elected in the previous configuration. Followers
+    don't report their commit index, and without CheckQuorum the leader never steps down.
+    """
+    return leader.raft.membership != history.membership and not leader.raft.config.check_quorum
+
+
 def is_candidate_ignored(candidate: Host, ahead: Host) -> bool:
     """Return True if a candidate can reach another member's term only by repeated elections.
 
