@@ -64,6 +64,11 @@ FOUND = (
         "service create --detach --no-resolve-image --name=web img:1",
         "service update --detach --no-resolve-image --generic-resource-rm=gpu --network-add=n1 web",
     ),
+    (
+        "service create --detach --no-resolve-image --with-registry-auth nginx@sha256:0",
+        "service create --detach --no-resolve-image --name=web img:1",
+        "service update --detach --no-resolve-image --with-registry-auth --image=img@sha256:0 web",
+    ),
     ("node update --availability=sleep --role=leader m1",),
     ("config create --label=b c1 data", "config inspect --pretty c1"),
     ("node update --label-add=b m1", "node inspect --pretty m1"),
@@ -87,7 +92,7 @@ FOUND = (
 AT_ONCE = re.compile(
     r"Error response from daemon: (invalid|unrecognized) |invalid generic-resource request "
     r"|other flags may not be combined with --rollback|Unknown mode: "
-    r"|template parsing error: "
+    r"|template parsing error: |invalid reference format"
 )
 """Errors that simswarm reports before it looks objects up, and docker after it. So a line that is
 wrong in several ways may be refused for another reason; docs/reference/docker-cli.md says so."""

@@ -52,6 +52,7 @@ from simswarm.docker.flags import (
 )
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.model.image_names import find_reference_error
 from simswarm.swarm.model.objects import Node, Service, Task
 from simswarm.swarm.model.specs import ServiceSpec
 
@@ -281,7 +282,14 @@ def _parse_new_service(parsed: ParsedArguments) -> NewService:
         service.spec  # noqa: B018 - validates the flags, as docker does before any request
     except Refusal as refusal:
         raise UsageError(refusal.error) from None
+    _check_registry_is_known(parsed, image)
     return service
+
+
+def _check_registry_is_known(parsed: ParsedArguments, image: str) -> None:
+    """Refuse an invalid image name if the Docker CLI must find the credentials of its registry."""
+    if parsed.is_set("with-registry-auth") and (error := find_reference_error(image)):
+        raise UsageError(error, image)
 
 
 def _make_update_command(parsed: ParsedArguments) -> Command:
@@ -289,6 +297,8 @@ def _make_update_command(parsed: ParsedArguments) -> Command:
     if rollback and not set(parsed.given) <= {"rollback", DETACH.name, QUIET.name}:
         raise UsageError("other flags may not be combined with --rollback", "--rollback")
     change = parse_service_change(parsed, is_update=True)
+    if (image := parsed.last("image")) is not None:
+        _check_registry_is_known(parsed, image)
     return UpdateCommand(parsed.args[0], change, rollback, not parsed.is_set("no-resolve-image"))
 
 
