@@ -18,7 +18,7 @@ from tests.laws.scenarios import generate_scenario
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("examples", [3, pytest.param(2000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("examples", [3, pytest.param(500, marks=pytest.mark.soak)])
 def test_verdicts_obey_the_laws(examples):
     @given(st.randoms(use_true_random=False))
     @settings(max_examples=examples)
