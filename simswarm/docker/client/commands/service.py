@@ -282,11 +282,11 @@ def _parse_new_service(parsed: ParsedArguments) -> NewService:
         service.spec  # noqa: B018 - validates the flags, as docker does before any request
     except Refusal as refusal:
         raise UsageError(refusal.error) from None
-    _check_registry_is_known(parsed, image)
+    _check_image_for_registry_auth(parsed, image)
     return service
 
 
-def _check_registry_is_known(parsed: ParsedArguments, image: str) -> None:
+def _check_image_for_registry_auth(parsed: ParsedArguments, image: str) -> None:
     """Refuse an invalid image name if the Docker CLI must find the credentials of its registry."""
     if parsed.is_set("with-registry-auth") and (error := find_reference_error(image)):
         raise UsageError(error, image)
@@ -298,7 +298,7 @@ def _make_update_command(parsed: ParsedArguments) -> Command:
         raise UsageError("other flags may not be combined with --rollback", "--rollback")
     change = parse_service_change(parsed, is_update=True)
     if (image := parsed.last("image")) is not None:
-        _check_registry_is_known(parsed, image)
+        _check_image_for_registry_auth(parsed, image)
     return UpdateCommand(parsed.args[0], change, rollback, not parsed.is_set("no-resolve-image"))
 
 
