@@ -268,19 +268,18 @@ def summarize_effects(setup: Setup, observations: Observations) -> dict[str, dic
 def describe_hidden_downtimes(report: Report) -> str:
     """Name the services that have no downtime of their own while a service that they call is down.
 
-    Return an empty string if there are none. Only the calls on each service's shortest route count.
+    Return an empty string if there are none.
     """
     callers: dict[str, None] = {}
     callees: dict[str, None] = {}
-    for callee, cells in report.effects.items():
-        route = report.profiles[callee].route
-        if route is None:
-            continue
+    for caller, cells in report.effects.items():
+        profile = report.profiles[caller]
         # A proxy keeps serving its other backends.
-        on_route = [name for name in route.path[:-1] if name not in get_route_proxies(route)]
-        for caller, column in product(on_route, COLUMNS):
-            own = report.effects.get(caller, {}).get(column)
-            if own is not None and not own.seconds and column in cells and cells[column].seconds:
+        if profile.route is None or caller in get_route_proxies(profile.route):
+            continue
+        for callee, column in product(profile.needed_services, cells):
+            effect = report.effects.get(callee, {}).get(column)
+            if effect is not None and effect.seconds and not cells[column].seconds:
                 callers[caller] = callees[callee] = None
     if not callers:
         return ""

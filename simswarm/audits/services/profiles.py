@@ -14,10 +14,11 @@ from simswarm.audits.services.routes import (
     has_tool_image,
     is_proxied,
 )
-from simswarm.scenario.entry_points import has_proxy_labels
+from simswarm.scenario.entry_points import has_proxy_labels, list_client_flows
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.one_shots import may_run_once
 from simswarm.scenario.programs.containers import has_health_check
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.storage import Storage
 from simswarm.scenario.safe_changes import Safety, assess_safety
@@ -42,6 +43,8 @@ class Profile:
     absent_nodes: tuple[str, ...]
     """The nodes that satisfy them too, but are drained, paused or down for now."""
     route: Route | None
+    needed_services: tuple[str, ...]
+    """The services that a request needs: this one, and all that it calls, directly or not."""
     is_tool: bool
     safety: Safety
     may_run_once: bool
@@ -146,8 +149,10 @@ class Profile:
 def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     """Return the profile of each service, by its name."""
     scenario = audit_input.scenario
-    services = Services(audit_input.scenario)
-    routes = find_routes(audit_input, services)
+    flows = tuple(list_client_flows(scenario, Services(scenario)))
+    inferred = infer_applications(scenario.model_copy(update={"traffic": flows}))
+    services = inferred.services
+    routes = find_routes(inferred)
     quorums = find_quorums(scenario, services)
     absent = audit_input.unavailable_nodes
     nodes = list(build_scheduler_nodes(scenario.cluster))
@@ -167,6 +172,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             tuple(node for node in eligible if node not in absent),
             tuple(node for node in eligible if node in absent),
             route,
+            needed_services=tuple(other.name for other in inferred.list_needed_services([service])),
             is_tool=has_tool_image(services.by_name[entry] if entry else service),
             safety=safety,
             may_run_once=may_run_once(service, safety.storage.data, scenario, services),

@@ -5,16 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from simswarm.audits.inputs.audit_input import AuditInput
-from simswarm.scenario.entry_points import list_client_flows
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import Application
-from simswarm.scenario.programs.inference import (
-    InferenceResult,
-    find_flow_targets,
-    infer_applications,
-)
+from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.scenario.programs.traefik.backends import Discovered
 from simswarm.swarm.base.json_types import JsonObject
@@ -53,10 +47,9 @@ def is_proxied(route: Route | None) -> bool:
     return route.path[:-1] == get_route_proxies(route)
 
 
-def find_routes(audit_input: AuditInput, services: Services) -> dict[str, Route]:
+def find_routes(inferred: InferenceResult) -> dict[str, Route]:
     """Return the shortest route to each service, preferring client routes to admin tool routes."""
-    flows = tuple(list_client_flows(audit_input.scenario, services))
-    inferred = infer_applications(audit_input.scenario.model_copy(update={"traffic": flows}))
+    services = inferred.services
     starts = [
         (flow, target) for flow in inferred.flows for target in find_flow_targets(flow, services)
     ]
