@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 import subprocess
 from collections import Counter
@@ -58,6 +59,14 @@ def test_the_files_that_the_quick_suite_leaves_out_belong_to_the_longer_one():
         path = file.relative_to(ROOT).as_posix()
         may_be_quick = path.startswith(QUICK_TESTS) and not path.startswith(REAL_TIME_TESTS)
         assert (f"quick: {file}" in quick) == may_be_quick
+
+
+def test_the_soak_does_not_take_a_long_search_for_a_hang():
+    longest_search_seconds = 30 * 60  # for unlawful verdicts, on a slow machine
+    commands = make("--dry-run", "soak")
+    timeouts = re.findall(r"-m pytest .*-o faulthandler_timeout=(\d+)", commands)
+    assert len(timeouts) == commands.count("-m pytest")
+    assert min(map(int, timeouts)) > longest_search_seconds
 
 
 def test_the_hosted_workflow_runs_every_part():
