@@ -17,6 +17,7 @@ from simswarm.runner.expectations.checker import (
     EventuallyChecker,
     ExpectationChecker,
     ExpectationResult,
+    IncreaseChecker,
     StateChecker,
     add_to_failure,
     seconds,
@@ -103,6 +104,7 @@ def _describe_values(condition: Condition, view: ClusterView) -> str:
 class ConditionHoldsChecker(AlwaysChecker):
     """Checks that a condition is true (`always`, `at_end`) or false (`never`) during a window."""
 
+    check: model.Always | model.Never
     _frozen_count = ""
     _values_at_failure = ""
 
@@ -118,6 +120,10 @@ class ConditionHoldsChecker(AlwaysChecker):
             message = f"{'false' if wanted else 'true'} at {seconds(now)}"
             self.decide("fail", now, "; ".join([message, *self._find_table_differences()]))
             self._values_at_failure = _describe_values(self.check.condition, self.view)
+
+    def is_broken(self) -> bool:
+        """Return False, because `evaluate` decides a failure at once."""
+        return False
 
     def final_outcome(self) -> ExpectationResult:
         """Return the result, with the values that made the condition fail."""
@@ -202,6 +208,7 @@ class NeverTrueChecker(ConditionHoldsChecker):
 class BecomesTrueChecker(StateChecker):
     """Checks that a condition becomes true by a deadline (`eventually`)."""
 
+    check: model.Eventually
     _frozen_count = ""
     _values_at_failure = ""
 
@@ -264,6 +271,7 @@ class LeaderElectedChecker(EventuallyChecker):
     quorum.
     """
 
+    check: model.LeaderElected
     _counted_at: Instant | None = None
     """The time of the election that counts, as far as is known."""
     _message_before = ""
@@ -386,6 +394,7 @@ class LeaderElectedChecker(EventuallyChecker):
 class UpdateStateChecker(EventuallyChecker):
     """Checks that a service's update reaches the expected state by a deadline."""
 
+    check: model.UpdateReaches
     _baseline: Instant | bool | None = False
     """The start time of an earlier update that was already in the expected state.
 
@@ -471,13 +480,13 @@ class UpdateStateChecker(EventuallyChecker):
         return f"{self._get_update_state()[0] or 'no update'} instead of {self.check.state}"
 
 
-class RaftStabilityChecker(AlwaysChecker):
+class RaftStabilityChecker(IncreaseChecker):
     """Checks that leader changes and lost committed entries don't exceed their limits.
 
     A leader change counts as soon as the swarm has no leader, because no successor may ever win.
     """
 
-    _lost_before = _lost = 0
+    check: model.Raft
     _doubt = ""
     _is_leaderless = False
     """True if the swarm had lost its leader at the latest evaluation in the window."""
@@ -485,6 +494,10 @@ class RaftStabilityChecker(AlwaysChecker):
     """The leader that had no quorum at that time, unless it has regained one since."""
     _election_count = 0
     """The number of elections that had been won by that time."""
+
+    def read_total(self) -> int:
+        """Return the number of committed entries that the run has lost."""
+        return self.view.committed_lost
 
     def observe(self, now: Instant) -> None:
         """Also follow a leader without a quorum beyond the window, since it may stay in office."""
@@ -495,11 +508,7 @@ class RaftStabilityChecker(AlwaysChecker):
 
     def evaluate(self, now: Instant) -> None:
         """Count the committed entries that were lost in the window, and check the leader."""
-        lost = self.view.committed_lost
-        if not self.has_evaluated:
-            self.has_evaluated = True
-            self._lost_before = lost
-        self._lost = max(self._lost, lost - self._lost_before)
+        super().evaluate(now)
         self._doubt = self._explain_unverified_log()
         truth = self.view.truth
         self._election_count = len(truth.leader_changes)
@@ -545,7 +554,7 @@ class RaftStabilityChecker(AlwaysChecker):
         """Return the count, the maximum and a description for each configured limit."""
         counts = []
         if self.check.committed_lost is not None:
-            lost = self._lost
+            lost = self.increase
             entries = plural(lost, "committed entry was", "committed entries were")
             description = f"{entries} lost" if lost else "nothing was lost"
             counts.append((lost, self.check.committed_lost, description))

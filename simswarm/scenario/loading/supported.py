@@ -17,7 +17,6 @@ from simswarm.files.yamltext import Path
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import find_flows_to_service
 from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.model.expect import Availability
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.model.versions import OLDEST, version
 
@@ -50,26 +49,24 @@ def _find_unsupported_in_scenario(reading: Reading) -> Iterator[tuple[str, Path,
             match variable.parts:
                 case ("services", service, key) if key in TRAFFIC_METRICS:
                     path: Path = ("expect", index, expectation.kind)
-                    yield from _check_has_traffic(
-                        scenario, path, Availability(service=service), key
-                    )
+                    yield from _check_has_traffic(scenario, path, service, None, key)
         counts = expectation.availability
         for key in TRAFFIC_METRICS:
             if counts is not None and getattr(counts, key) is not None:
                 path = ("expect", index, "availability", key)
-                yield from _check_has_traffic(scenario, path, counts, key)
+                yield from _check_has_traffic(scenario, path, counts.service, counts.flow, key)
 
 
 def _check_has_traffic(
-    scenario: Scenario, path: Path, check: Availability, key: str
+    scenario: Scenario, path: Path, service: str | None, flow_name: str | None, key: str
 ) -> Iterator[tuple[str, Path, str, str]]:
     """Report an availability limit that passes trivially because no traffic applies to it."""
     flows = [
         flow
-        for name, flow in find_flows_to_service(scenario, check.service).items()
-        if check.flow in (None, name)
+        for name, flow in find_flows_to_service(scenario, service).items()
+        if flow_name in (None, name)
     ]
-    if check.flow is not None and not flows:
+    if flow_name is not None and not flows:
         return  # reported by references.py
     needed = "requests"
     setting = ""
@@ -77,17 +74,17 @@ def _check_has_traffic(
         flows = [flow for flow in flows if flow.connections == "kept"]
         needed = "persistent connections"
         setting = ", connections: kept"
-    if not flows and check.flow is not None:
-        hint = f"add `connections: kept` to the flow '{check.flow}'"
+    if not flows and flow_name is not None:
+        hint = f"add `connections: kept` to the flow '{flow_name}'"
         yield "303", path, f"'{key}' needs {needed}", hint
     elif not flows:
-        hint = f"add: traffic: [{{to: {check.service}, rate: 10/s{setting}}}]"
+        hint = f"add: traffic: [{{to: {service}, rate: 10/s{setting}}}]"
         if key == "broken_connections" and _has_persistent_calls(scenario):
             hint = (
                 "only the connections of flows are counted; a reset on a call's connection fails "
                 "the request, so limit the caller's `failed_requests` instead"
             )
-        yield "303", path, f"'{key}' needs {needed} to '{check.service}'", hint
+        yield "303", path, f"'{key}' needs {needed} to '{service}'", hint
 
 
 def _has_persistent_calls(scenario: Scenario) -> bool:
