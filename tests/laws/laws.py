@@ -28,6 +28,7 @@ from simswarm.sweeps.notes import list_checks_not_passed
 from simswarm.sweeps.sweep import plan
 from simswarm.worlds.sim.machine.containers import LOST
 from tests.laws.scenarios import Document
+from tests.laws.timings import check_closed_window, check_end, check_missing_deadline
 
 # ── 1. A longer run agrees ───────────────────────────────────────────────────────────────────
 
@@ -124,7 +125,7 @@ def _holds(check: Document, by_node: Counter[str], run: Run) -> bool:
     if "never" in check:
         return by_node.keys().isdisjoint(check["never"])
     if "by" in check:
-        return _measure_imbalance(check["by"], by_node, run) <= 1
+        return _measure_imbalance(check["by"], by_node, run) <= check.get("max_difference", 1)
     exactly = check.get("exactly")
     low, high = check.get("at_least", exactly or 0), check.get("at_most", exactly or inf)
     return low <= by_node.total() <= high
@@ -156,7 +157,7 @@ def check_neutral_edit(scenario: Document, run: Run, random: Random) -> Iterator
     edited["cluster"] |= {"network": "lan", "strategy": "spread", "node": {"boot": "5s"}}
     edited["stack"]["services"]["db"]["deploy"]["replicas"] = 1
     for entry in edited["expect"]:
-        entry.get("spread", {})["max_difference"] = 1
+        entry.get("spread", {}).setdefault("max_difference", 1)
     return _compare_verdicts(run, simswarm.run(edited))
 
 
@@ -218,4 +219,13 @@ def check_phases(scenario: Document, run: Run, random: Random) -> Iterator[str]:
                 yield f"{result.name} has the period {later} after {earlier}"
 
 
-LAWS = (check_longer_run, check_table, check_neutral_edit, check_commands, check_phases)
+LAWS = (
+    check_longer_run,
+    check_table,
+    check_neutral_edit,
+    check_commands,
+    check_closed_window,
+    check_missing_deadline,
+    check_end,
+    check_phases,
+)

@@ -128,13 +128,15 @@ def _generate_action(random: Random, scenario: Document, number: int) -> Documen
             return {"container": {"target": target, "exit": 1}}
         case "partition":
             return {"partition": [[node]], **duration}
+        case "crash" if node in ("w1", "w2") and random.randrange(2):
+            return {"crash": {"target": node, "lose": "disk"}, "for": "8s"}
         case _:
             return {kind: node, **duration}
 
 
 def _may_stop_manager(event: Document) -> bool:
     target = event.get("crash") or event.get("pause") or event.get("partition", [["w"]])[0][0]
-    return not target.startswith("w")
+    return isinstance(target, str) and not target.startswith("w")  # Only workers lose disks.
 
 
 def _generate_expectations(random: Random, scenario: Document) -> list[Document]:
@@ -148,7 +150,8 @@ def _generate_expectations(random: Random, scenario: Document) -> list[Document]
 
     def deadline() -> Document:
         within = random.choice(["5s", "30s", "2m"] if may_prolong else ["5s"])
-        return {"after": random.choice(ids), **random.choice([{}, {"within": within}])}
+        after = random.choice(ids) + random.choice(["", "", " + 1s"])
+        return {"after": after, **random.choice([{}, {"within": within}])}
 
     def window() -> Document:
         id = random.choice(ids)
@@ -175,18 +178,19 @@ def _generate_expectations(random: Random, scenario: Document) -> list[Document]
     downtime = random.choice(["5s", "30s", "2m"])
     state = random.choice(["completed", "completed", "paused", "rollback_completed"])
     accepted = {"unless_down": random.choice([["db"], ["db"], ["db", "web"]])}
+    groups = {"by": random.choice(["node", "zone"]), **random.choice([{}, {"max_difference": 0}])}
     expectations = [
         {"converged": deadline()},
         {"converged": {"service": "web", **deadline()}},
         {"leader_elected": deadline()},
         {"running": {"service": "web", bound: replicas, **timing()}},
         {"running": {"service": "db", bound: 1, **timing()}},
-        {"spread": {"service": "web", "by": random.choice(["node", "zone"]), **timing()}},
+        {"spread": {"service": "web", **groups, **timing()}},
         {"placement": {"service": random.choice(["db", "web"]), "never": ["w1"], **timing()}},
         {"availability": {"service": "web", "min": random.choice([1, "60%"]), **window()}},
         {"availability": {"service": "web", "max_downtime": downtime, **window()}},
         {"availability": {"service": "web", "max_downtime": downtime, **accepted, **window()}},
-        {"data_kept": {"service": "db"}},
+        {"data_kept": {"service": "db", **window()}},
         {"update": {"service": "web", "state": state, **deadline()}},
         {"raft": {"leader_changes": random.choice([0, 1]), "committed_lost": 0, **window()}},
         {"exposure": {"secret": "password", "only": ["w1", "w2"], **window()}},

@@ -66,8 +66,10 @@ class DataKeptChecker(AlwaysChecker):
         self._replaced = 0
         self._image_change = ""
         """The assumption that a pass makes about the first replacement with another image."""
-        self.losses: list[str] = []
-        """A description of each start without data, and of each lost disk."""
+        self.losses: dict[str, str] = {}
+        """A description of each loss, by the task whose data is lost; by the slot if that data
+        existed before the slot's first task.
+        """
         self._first_loss_cause = ""
         self.has_left_data_behind = False
         self._conflicts: dict[tuple[str, str], str] = {}
@@ -89,7 +91,8 @@ class DataKeptChecker(AlwaysChecker):
         return self.view.committed.services_by_name.get(self.check.service)
 
     def observe(self, now: Instant) -> None:
-        """Track container starts, including those before the expectation's time window opens."""
+        """Track lost disks and container starts, including starts before the window opens."""
+        self._record_lost_disks()
         containers = self.view.truth.containers.values()
         running = [
             container.task for container in containers if container.service == self.check.service
@@ -114,6 +117,16 @@ class DataKeptChecker(AlwaysChecker):
                 is_first = conflict.first.service == self.check.service
                 self.rivals.add((conflict.second if is_first else conflict.first).service)
 
+    def _record_lost_disks(self) -> None:
+        """Record a loss for each task whose data was on a disk that was erased in the window."""
+        for slot, writer in () if self._has_no_state else self._writers.items():
+            gone = next(filter(self._is_destroyed, writer.storage), None)
+            if gone is None or writer.task in self.losses:
+                continue
+            if self.is_open(at := self.view.truth.disk_lost_at[gone.node]):
+                lost = f"{gone.directory.location} with the disk of {gone.node}"
+                self._add_loss(writer.task, "lost disk", f"{slot} lost {lost} at {seconds(at)}")
+
     def _on_task_started(self, task: Task, now: Instant) -> None:
         slot = self.view.committed.slot_name(task)
         writer = self.view.data.build_writer(task)
@@ -132,7 +145,8 @@ class DataKeptChecker(AlwaysChecker):
             missing_data = self._describe_missing_volume(writer) if task.slot else None
         if missing_data and not self._has_no_state:
             started = f"{slot} started on {writer.node} at {seconds(now)}"
-            self._add_loss(missing_data.cause, f"{started} {missing_data.description}")
+            description = f"{started} {missing_data.description}"
+            self._add_loss(before.task if before else slot, missing_data.cause, description)
             self.has_left_data_behind |= missing_data.is_left_behind
 
     def _exchange_predecessors(self, slot: str, writer: Writer) -> None:
@@ -153,9 +167,10 @@ class DataKeptChecker(AlwaysChecker):
                 self._writers[other_slot] = before
                 return
 
-    def _add_loss(self, cause: str, description: str) -> None:
+    def _add_loss(self, owner: str, cause: str, description: str) -> None:
+        """Record a loss. A lost disk, and the successor's start without it, are the same loss."""
         self._first_loss_cause = self._first_loss_cause or cause
-        self.losses.append(description)
+        self.losses[owner] = description
 
     def _describe_missing_data(self, before: Writer, writer: Writer) -> _MissingData | None:
         """Describe the predecessor's data that a task is missing, if there is any."""
@@ -268,17 +283,6 @@ class DataKeptChecker(AlwaysChecker):
                 return f"{description}, and the scheduler found no suitable node"
         return ""
 
-    def finish(self, now: Instant) -> None:
-        """Set the final verdict, also counting data on a lost disk whose task wasn't replaced."""
-        for slot, writer in () if self._has_no_state else self._writers.items():
-            gone = next(filter(self._is_destroyed, writer.storage), None)
-            if gone is not None and self.is_open(at := self.view.truth.disk_lost_at[gone.node]):
-                lost = gone.directory.location
-                self._add_loss(
-                    "lost disk", f"{slot} lost {lost} with the disk of {gone.node} at {seconds(at)}"
-                )
-        super().finish(now)
-
     def is_broken(self) -> bool:
         """Return True if data was lost, or two servers have used one directory."""
         return bool(self.losses or self._conflicts)
@@ -321,7 +325,7 @@ class DataKeptChecker(AlwaysChecker):
 
     def describe(self) -> None:
         """Report the first data loss or conflict, or else the number of replaced tasks."""
-        failures = [*self._conflicts.values(), *self.losses]
+        failures = [*self._conflicts.values(), *self.losses.values()]
         self.measured = len(failures)
         self.margin = float(-len(failures))
         if failures:

@@ -71,7 +71,7 @@ class ServiceFacts:
     """A committed service with its tasks, and counters derived from them."""
 
     service: Service
-    tasks: dict[str, Task] = field(default_factory=dict)
+    tasks: dict[str, Task]
     running: int = 0
     """Tasks observed running on nodes that are not down."""
     images: dict[str, int] = field(default_factory=dict)
@@ -299,6 +299,12 @@ class CommittedState:
     """Task id → node name, for the tasks that Swarm gave up while their node was down, and that
     count as running again from the node's return until it reports their end.
     """
+    _tasks: dict[str, dict[str, Task]] = field(default_factory=dict)
+    """Service id → its tasks by id, even if the service doesn't exist: a restore brings tasks back
+    before their service.
+    """
+    _deleted_times: dict[str, TaskTimes] = field(default_factory=dict)
+    """Task id → the timestamps of a deleted task, which a restore may bring back."""
 
     def resolve_dns_name(self, name: str, networks: Sequence[str] | None) -> list[str]:
         """Return the services that a name, an alias or `tasks.NAME` resolves to.
@@ -446,7 +452,7 @@ class CommittedState:
         self.changed_at -= delay
         for service in self.services.values():
             service.exits.clear()  # The services are ready at t = 0, so none is in a crash loop.
-        for times in self.times.values():
+        for times in (*self.times.values(), *self._deleted_times.values()):
             times.created -= delay
             times.started = None if times.started is None else times.started - delay
             times.ended = None if times.ended is None else times.ended - delay
@@ -459,20 +465,19 @@ class CommittedState:
                 self.services_by_name.pop(facts.name, None)
             return
         if facts is None:
-            facts = ServiceFacts(service)
+            facts = ServiceFacts(service, self._tasks.setdefault(service.id, {}))
             self.services[service.id] = facts
         else:
             self.services_by_name.pop(facts.name, None)
-            tasks = list(facts.tasks.values())
-            for task in tasks:
+            for task in facts.tasks.values():
                 self._update_service_counters(facts, task, -1)
             if service.spec != facts.service.spec:
                 facts.deleted_before_start.clear()
             if service.spec.task != facts.service.spec.task:
                 facts.exits.clear()
             facts.service = service
-            for task in tasks:
-                self._update_service_counters(facts, task, 1)
+        for task in facts.tasks.values():
+            self._update_service_counters(facts, task, 1)
         state = format_update_state(service.update_status)
         if not is_rollback_overwritten(facts.update_outcome, state):
             facts.update_outcome = state
@@ -489,17 +494,16 @@ class CommittedState:
         self.node_names[node.id] = node.name
         self.labels.update(dict.fromkeys(node.spec.labels))
         known = self.nodes.get(node.id)
-        facts = known or NodeFacts(node)
+        facts = known or self._build_node_facts(node)
         if known is not None:
             same_name = self.nodes_by_name[known.node.name]
             same_name.remove(known)
             if not same_name:
                 del self.nodes_by_name[known.node.name]
-            if deleted or (node.status.state == NodeState.DOWN) != known.is_down:
-                self._recount_node_tasks(known, node, deleted=deleted)
-            known.node = node
+        if known is None or deleted or (node.status.state == NodeState.DOWN) != facts.is_down:
+            self._recount_node_tasks(facts, node, deleted=deleted)
+        facts.node = node
         if not deleted:
-            self.nodes[node.id] = facts
             self.nodes_by_name.setdefault(node.name, []).append(facts)
         if node.name in self.nodes_by_name:
             self.removed.pop(node.name, None)
@@ -511,8 +515,17 @@ class CommittedState:
         else:
             self.not_ready[node.id] = facts
 
+    def _build_node_facts(self, node: Node) -> NodeFacts:
+        """Return a new node with its tasks, which a restore brings back before the node."""
+        facts = NodeFacts(node)
+        for tasks in self._tasks.values():
+            for task in tasks.values():
+                if task.node_id == node.id:
+                    facts.count_task(task, 1)
+        return facts
+
     def _recount_node_tasks(self, facts: NodeFacts, node: Node, *, deleted: bool) -> None:
-        """Count a node's tasks again after the node came up, went down or was removed."""
+        """Count a node's tasks again after the node came up, went down, or was added or removed."""
         affected = [
             (service, service.tasks[id])
             for service in self.services.values()
@@ -522,6 +535,7 @@ class CommittedState:
         for service, task in affected:
             self._update_service_counters(service, task, -1)
         facts.node = node
+        self.nodes[node.id] = facts
         if deleted:
             del self.nodes[node.id]
         for service, task in affected:
@@ -534,13 +548,15 @@ class CommittedState:
     def _on_task(self, task: Task, old: Task | None, *, deleted: bool) -> None:
         if deleted or task.status.state > TaskState.RUNNING:
             self.old_tasks.pop(task.id, None)
+        tasks = self._tasks.setdefault(task.service_id, {})
+        known = tasks.pop(task.id, None)
+        if not deleted:
+            tasks[task.id] = task
         service = self.services.get(task.service_id)
         if service is not None:
-            known = service.tasks.pop(task.id, None)
             if known is not None:
                 self._update_service_counters(service, known, -1)
             if not deleted:
-                service.tasks[task.id] = task
                 self._update_service_counters(service, task, 1)
             elif task.status.state < TaskState.RUNNING and task.spec == service.service.spec.task:
                 service.deleted_before_start[task.id] = task
@@ -557,13 +573,14 @@ class CommittedState:
             self._update_node_counters(task, 1)
 
     def _record_task_timestamps(self, task: Task, now: Instant, *, deleted: bool) -> None:
+        times = self.times.pop(task.id, None) or self._deleted_times.pop(task.id, TaskTimes(now))
         if deleted:
-            self.times.pop(task.id, None)
+            self._deleted_times[task.id] = times
             return
-        times = self.times.get(task.id)
-        if times is None:
-            times = self.times[task.id] = TaskTimes(now)
         state = task.status.state
+        if state <= TaskState.RUNNING and times.ended is not None:  # A restore has undone its end.
+            times = TaskTimes(times.created, times.started)
+        self.times[task.id] = times
         if state == TaskState.RUNNING and times.started is None:
             times.started = now
             self._record_missing_node_address(task)

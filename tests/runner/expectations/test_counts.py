@@ -106,7 +106,7 @@ def test_a_container_exposes_its_secret_after_the_agent_has_lost_its_copy():
 def test_a_spread_that_holds_only_while_a_node_is_absent_does_not_pass():
     result = check(
         "spread: {service: web, by: labels.rack, after: away + 10s, within: 10s}",
-        "{id: away, at: 2s, drain: [w2, w3], for: 11s}",
+        "{id: away, at: 4s, drain: [w2, w3], for: 11s}",
         constraint="node.role==worker",
         replicas=4,
     )
@@ -149,3 +149,70 @@ events: [{{at: {at}, crash: w1}}]
 expect: [running: {{service: web, at_least: 3}}]
 """)
     assert run.verdict == verdict
+
+
+def check_after_fault(expectation: str, fault: str, nodes: list[str], deploy: str = ""):
+    """Check an expectation about a service whose tasks begin on these nodes."""
+    (result,) = simswarm.run(f"""
+simswarm: 1
+begin: converged
+cluster: {{managers: 1, workers: {len({*nodes} - {"m1"})}}}
+stack: {{services: {{web: {{image: "web:1", deploy: {{replicas: {len(nodes)}, {deploy}}}}}}}}}
+copy: {{services: {{web: {{tasks: {nodes}}}}}}}
+images: {{"web:1": {{pull: 10s}}}}
+events: [{{id: fault, at: 1s, {fault}}}]
+expect: [{expectation}]
+""").expectations
+    return result
+
+
+@pytest.mark.parametrize("seen_by", ["both", "managers", "engines"])
+@pytest.mark.parametrize("fault", ["crash: w1", "drain: w1", "container: {target: web.1, exit: 1}"])
+def test_a_spread_does_not_count_while_swarm_owes_the_service_a_task(fault, seen_by):
+    keys = f"by: node, max_difference: 0, after: fault, within: 40s, seen_by: {seen_by}"
+    nodes = ["w1", "w1", "m1", "w2", "w3"]  # Five tasks are uneven on three nodes, and on four.
+    assert check_after_fault(f"spread: {{service: web, {keys}}}", fault, nodes).verdict == "fail"
+
+
+def test_a_placement_does_not_pass_between_the_end_of_a_task_and_its_successor():
+    placement = "placement: {service: web, never: managers, after: fault, within: 30s}"
+    assert check_after_fault(placement, "crash: m1, for: 2s", ["m1", "w1"]).verdict == "fail"
+
+
+@pytest.mark.parametrize("kind", ["placement: {only: workers", "spread: {by: node"])
+def test_a_leftover_distribution_is_withdrawn_with_the_last_task(kind):
+    result = check_after_fault(
+        f"{kind}, service: web, after: fault, within: 30s}}",
+        "partition: [[w1]]",
+        ["w1"],
+        "placement: {constraints: [node.role == worker]}",
+    )
+    assert (result.verdict, result.message) == ("fail", "no task of web was running within 30 s")
+
+
+def test_a_leftover_placement_is_withdrawn_when_a_task_starts_on_a_forbidden_node():
+    placement = "placement: {service: web, only: w1, after: fault, within: 5s}"
+    assert check_after_fault(placement, "scale: {web: 2}", ["w1"]).verdict == "fail"
+
+
+def test_the_managers_count_the_tasks_of_a_service_that_a_restore_brings_back():
+    run = simswarm.run("""
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack: {services: {web: {image: "web:1", deploy: {replicas: 2}}}}
+events:
+  - {id: nightly, at: 2s, backup: m1}
+  - {at: 3s, remove: web}
+  - {at: 20s, crash: m1}
+  - {id: restored, at: 22s, restore: {node: m1, from: nightly}}
+  - {at: 22s, restart: m1}
+expect: [running: {service: web, exactly: 2, seen_by: managers, during: restored + 1s..26s}]
+""")
+    assert run.verdict == "pass"
+
+
+@pytest.mark.parametrize("bound", ["at_least", "at_most"])
+def test_an_exact_count_hides_no_other_bound(bound):
+    with pytest.raises(simswarm.ScenarioError, match="'exactly' can't be combined"):
+        check(f"running: {{service: web, exactly: 1, {bound}: 5}}")

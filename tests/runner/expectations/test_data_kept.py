@@ -196,3 +196,13 @@ until: 40s
     [result] = run.expectations
     assert result.verdict == "undecided"
     assert "the old task still ran on w1" in result.message
+
+
+@pytest.mark.parametrize(
+    "later", ["", "{at: 40s, crash: {target: w1, lose: disk}}"], ids=["restart", "second loss"]
+)
+def test_a_disk_that_is_erased_in_the_window_is_one_loss_whatever_follows(later):
+    erase = "{id: outage, at: 10s, crash: {target: w1, lose: disk}, for: 5s}"
+    found = judged(f"{erase}, {later}", where=PINNED, during="outage")
+    assert (found.verdict, found.measured) == ("fail", 1)
+    assert found.message == "db.1 lost the volume pg with the disk of w1 at 10.0 s"

@@ -18,7 +18,6 @@ from simswarm.scenario.model.expect import KINDS, Expectation
 
 SCENARIO = """\
 simswarm: 1
-begin: converged
 cluster: {managers: 1, workers: 2, nodes: {w2: {availability: pause}}}
 stack:
   services:
@@ -35,7 +34,6 @@ events:
   - {at: 1s, activate: w2}
   - {id: calm, at: 1s, update: {service: app, force: true}}
   - {id: tick, every: 10s, note: tick}
-until: 30s
 """
 EXIT = {"container": {"target": "web.1", "exit": 1}}
 NEVER = {"when": "time > 99.0", "note": "never"}
@@ -67,21 +65,27 @@ def has_window(kind):
     return kind in ("always", "never") or "during" in getattr(model, "model_fields", ())
 
 
-def judge(kind, keys, timings, event, secrets=("token",)):
-    """Return the verdict for each timing, in a run with one further event called `it`."""
-    scenario = yaml.safe_load(SCENARIO)
-    scenario["cluster"]["existing"] = {"secrets": list(secrets)}
-    if not secrets:
-        del scenario["begin"]
-    scenario["events"].insert(0, {"id": "it", **event})
+def has_deadline(kind):
+    model = get_args(Expectation.model_fields[kind].annotation)[0]
+    return kind == "eventually" or "within" in getattr(model, "model_fields", ())
+
+
+def judge(kind, keys, timings, event, *later, is_deployed=True, until="30s"):
+    """Return the verdict for each timing, in a run with an event called `it` and later ones."""
+    scenario = yaml.safe_load(SCENARIO) | {"until": until}
+    if is_deployed:  # Without its external secret, the stack is refused.
+        scenario["cluster"]["existing"] = {"secrets": ["token"]}
+        scenario["begin"] = "converged"
+    scenario["events"] = [{"id": "it", **event}, *scenario["events"], *later]
     scenario["expect"] = [
         {kind: keys, **timing} if isinstance(keys, str) else {kind: keys | timing}
         for timing in timings
     ]
-    return [result.verdict for result in simswarm.run(scenario).expectations[: len(timings)]]
+    return [result.verdict for result in simswarm.run(scenario).expectations]
 
 
 def time_from(kind, start, length):
+    """Return the keys of a window or, if the kind has none, of a deadline."""
     if kind == "at_end":
         return {}
     if has_window(kind):
@@ -107,6 +111,26 @@ def test_a_violation_counts_from_the_first_instant_of_a_window(kind, keys, fault
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(("kind", "keys", "fault"), [e for e in EXAMPLES if has_window(e[0])])
+def test_a_recovery_after_a_window_does_not_undo_its_failure(kind, keys, fault):
+    recovery = [{"at": "26s", "restart": "all"}, {"at": "26s", "activate": "w1"}]
+    recovery = [event | {"may_fail": True} for event in recovery]
+    timings = [time_from(kind, "it", "5s")]
+    assert judge(kind, keys, timings, {"at": "20s", **fault}, *recovery, until="90s") == ["fail"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("kind", "keys", "fault"), [e for e in EXAMPLES if has_deadline(e[0])])
+@pytest.mark.parametrize("event", [{"drain": "all"}, {"partition": [["m1"]]}])
+def test_the_end_of_the_run_is_the_default_deadline(kind, keys, fault, event):
+    timings = []
+    for after, rest in (("it", "40s"), ("it + 1s", "39s"), ("21s", "39s")):
+        timings += [{"after": after}, {"after": after, "within": rest}]
+    verdicts = judge(kind, keys, timings, {"at": "20s", **event}, until="60s")
+    assert verdicts[::2] == verdicts[1::2]
+
+
+@pytest.mark.slow
 @for_each_example
 def test_only_a_complete_measurement_passes(kind, keys, fault):
     timings = [time_from(kind, "calm", "20s")]
@@ -121,7 +145,7 @@ def test_only_a_complete_measurement_passes(kind, keys, fault):
 @pytest.mark.parametrize(("kind", "keys", "fault"), [e for e in EXAMPLES if NAME.search(str(e[1]))])
 def test_a_thing_that_never_existed_does_not_pass(kind, keys, fault):
     timings = [time_from(kind, "calm", "20s")]
-    assert judge(kind, keys, timings, NEVER, secrets=()) == ["fail"], "the stack isn't deployed"
+    assert judge(kind, keys, timings, NEVER, is_deployed=False) == ["fail"]
     text = json.dumps(keys)
     for name in NAME.finditer(text):
         misspelt = json.loads(f"{text[: name.end()]}x{text[name.end() :]}")
@@ -133,7 +157,7 @@ def test_a_thing_that_never_existed_does_not_pass(kind, keys, fault):
 @pytest.mark.parametrize(("kind", "keys", "fault"), [e for e in EXAMPLES if has_window(e[0])])
 def test_a_window_does_not_hide_a_deadline(kind, keys, fault):
     timing = {"during": "calm..it", "after": "it + 9s", "within": "1ms"}
-    with pytest.raises(simswarm.ScenarioError):
+    with pytest.raises(simswarm.ScenarioError, match=r"E125|E101"):
         judge(kind, keys, [timing], {"at": "20s", **fault})
 
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from simswarm.runner.state.committed import CommittedState
+from simswarm.runner.state.committed import CommittedState, TaskTimes
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.objects import (
     Node,
@@ -148,6 +148,13 @@ def test_times_of_a_task_are_those_of_the_commits():
     assert facts.times == {}
 
 
+def test_a_task_that_a_restore_brings_back_has_its_old_times():
+    running, stopped = a_task(1), a_task(1, TaskState.SHUTDOWN)
+    history = [Created(running), Updated(stopped, running), Deleted(stopped)]
+    undo = [Created(stopped), Updated(running, stopped)]
+    assert facts_of(*history, *undo).times["t1"] == TaskTimes(created=10, started=10)
+
+
 def test_zones_without_tasks_count_too():
     facts = facts_of(
         Created(a_node(1, zone="a")),
@@ -175,7 +182,7 @@ STEPS = st.one_of(
         st.sampled_from(("", "n1", "n2")),
         st.sampled_from(IMAGES),
     ),
-    st.tuples(st.just("drop"), st.integers(1, 4)),
+    st.tuples(st.just("drop"), st.sampled_from(("t1", "t2", "t3", "t4", "n1", "s1"))),
     st.tuples(st.just("node"), st.integers(1, 2), st.sampled_from(list(NodeState))),
     st.tuples(st.just("spec"), st.integers(0, 4), st.sampled_from(IMAGES)),
 )
@@ -185,7 +192,10 @@ STEPS = st.one_of(
 @given(st.lists(STEPS, max_size=25))
 @pytest.mark.slow
 def test_incremental_counts_equal_a_full_recount(steps):
-    """Random histories of tasks, nodes and specs; the end state is then counted from nothing."""
+    """Random histories of tasks, nodes and specs; the end state is then counted from nothing.
+
+    As in a restore, a node or a service can return after its tasks.
+    """
     state: dict[str, object] = {"n1": a_node(1), "n2": a_node(2), "s1": a_service()}
     facts = facts_of(*[Created(item) for item in state.values()])
     for number, step in enumerate(steps, 10):
@@ -197,13 +207,17 @@ def test_incremental_counts_equal_a_full_recount(steps):
             case ("spec", replicas, image):
                 item = a_service(replicas, image, 1 if image == IMAGES[0] else 2)
             case (_, id):
-                gone = state.pop(f"t{id}", None)
+                gone = state.pop(id, None)
                 if gone is not None:
                     facts.commit([Deleted(gone)], number)
                 continue
         old = state.get(item.id)
         state[item.id] = item
         facts.commit([Created(item) if old is None else Updated(item, old)], number)
+    for item in (a_node(1), a_service()):
+        if item.id not in state:
+            state[item.id] = item
+            facts.commit([Created(item)], 50)
     afresh = facts_of(*[Created(state[id]) for id in ("n1", "n2", "s1")])
     tasks = [state[id] for id in sorted(state) if id.startswith("t")]
     for index, task in enumerate(tasks, 50):
