@@ -96,7 +96,7 @@ def _validate_grid_combinations(grid: dict[str, list[str]], scenario: Scenario) 
     from simswarm.scenario.loading.load import load_locked_with_overrides
     from simswarm.scenario.loading.write import format_locked_scenario
     from simswarm.scenario.text.settings import FlagValue, SettingPathError, parse_setting
-    from simswarm.sweeps.job import expand_grid
+    from simswarm.sweeps.job import attribute_errors_to_cell, expand_grid
     from simswarm.sweeps.sweep import check_run_count
 
     check_run_count(grid, seed_count=1)
@@ -115,7 +115,8 @@ def _validate_grid_combinations(grid: dict[str, list[str]], scenario: Scenario) 
             for path, value in cell.values
         }
         try:
-            load_locked_with_overrides(text, settings, folder)
+            with attribute_errors_to_cell(scenario, cell):
+                load_locked_with_overrides(text, settings, folder)
         except ScenarioErrors:
             for path, value in cell.values:
                 if _INTEGER_RANGE.fullmatch(value):

@@ -15,7 +15,7 @@ from __future__ import annotations
 import json
 import traceback
 from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import lru_cache
 from itertools import product
 from pathlib import Path
@@ -23,6 +23,7 @@ from typing import Any, Final
 
 from msgspec.structs import astuple
 
+from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.files.userfiles import OptionalOutput, make_subfolder
 from simswarm.parallel.user_function import PackedFunction, PackedStrategy, attach_strategy
 from simswarm.runner.options import RunOptions
@@ -30,6 +31,7 @@ from simswarm.runner.results.journal import Row
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked_with_overrides
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.text.files import TEXT_NAME
 from simswarm.scenario.text.setting_files import resolve_file_names
 from simswarm.scenario.text.settings import SettingPathError, parse_setting
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, StrategyError
@@ -75,6 +77,30 @@ def load_cell_scenario(text: str, cell: Cell, base: str = ".") -> Scenario:
         ScenarioError: the settings make it invalid, or it can't run yet.
     """
     return load_locked_with_overrides(text, cell.settings, Path(base))
+
+
+@contextmanager
+def attribute_errors_to_cell(scenario: Scenario, cell: Cell) -> Iterator[None]:
+    """Make errors name the scenario's file and the cell, instead of a line of the locked scenario.
+
+    The user has never seen that text. Errors in files and in options keep their positions.
+    """
+
+    def attribute(problem: Problem) -> Problem:
+        if problem.file != TEXT_NAME or not cell.values:
+            return problem
+        return problem._replace(
+            message=f"with {cell.label}: {problem.message}",
+            file=scenario.file,
+            line=0,
+            column=0,
+            excerpt=problem.excerpt[-1:],
+        )
+
+    try:
+        yield
+    except ScenarioErrors as errors:
+        raise ScenarioErrors(map(attribute, errors.problems)) from None
 
 
 def run_job(job: Job) -> list[Row]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from simswarm.cli.app import run as run_command
 from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import load_locked_with_overrides, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
@@ -52,6 +53,22 @@ def test_set_gives_the_same_scenario_as_a_grid(file, setting):
     original = format_locked_scenario(load_scenario(file))
     cell = format_locked_scenario(load_locked_with_overrides(original, setting, file.parent))
     assert format_locked_scenario(load_scenario(file, setting)) == cell != original
+
+
+@pytest.mark.parametrize(
+    ("section", "options"),
+    [("", ["--grid", "stack=other.yml"]), ("sweep: {grid: {stack: [other.yml]}}", [])],
+)
+def test_an_error_names_the_stack_that_lacks_a_service(file, monkeypatch, capsys, section, options):
+    monkeypatch.chdir(file.parent)
+    (file.parent / "other.yml").write_text('services: {app: {image: "app:1"}}')
+    file.write_text(
+        "simswarm: 1\nstack: stack.yml\nenv: {TAG: '1'}\n"
+        f"expect: [{{at_end: services.web.running == 1}}]\n{section}"
+    )
+    assert run_command(["sweep", "s.yaml", *options]) == 2
+    expected = "s.yaml: error[E141]: with stack=other.yml: there is no service 'web'"
+    assert expected in capsys.readouterr().err
 
 
 def test_a_stack_file_is_read_with_the_variables_of_later_settings(file):
