@@ -13,6 +13,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import check, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario, format_scenario
+from simswarm.testing import simulate
 
 SCENARIO = "simswarm: 1\nname: tiny\ncluster: {managers: 1, workers: 1}\nuntil: 2s\n"
 WRONG = SCENARIO + "x-digest: sha256:0123\n"
@@ -82,3 +83,8 @@ def test_a_pytest_item_fails(file):
     file.rename("test_t.swarm.yaml")
     done = subprocess.run([sys.executable, "-m", "pytest"], capture_output=True, text=True)
     assert (done.returncode, "x-digest is sha256:0123" in done.stdout) == (1, True)
+
+
+def test_simulate_fails_its_test(file):
+    with pytest.raises(AssertionError, match="x-digest is sha256:0123"):
+        simulate(file)
