@@ -33,6 +33,7 @@ from simswarm.worlds.sim.traffic.requests import (
     NO_ENTRY,
     REFUSED,
     SERVER_ERROR,
+    TIMED_OUT,
     BrokenConnection,
     Request,
     RequestOutcome,
@@ -291,16 +292,19 @@ class LiveClient:
             return replace(outcome, calls=(RequestOutcome(callee=callee),))
         if result.error != SERVER_ERROR:
             cause = "" if self._is_up(entry.node) else f"{entry.node} is down"
-            return self._add_failure_details(replace(outcome, cause=cause), request.service)
+            is_vague = result.error == TIMED_OUT and not cause
+            failure = replace(outcome, cause=cause, may_hide_cause=is_vague)
+            return self._add_failure_details(failure, request.service)
         try:
             found = messages.Cause(**json.loads(result.cause))
         except (TypeError, ValueError):
             cause = f"{request.service} responded with status {result.status}"
-            return self._add_failure_details(replace(outcome, cause=cause), request.service)
+            failure = replace(outcome, cause=cause, may_hide_cause=True)
+            return self._add_failure_details(failure, request.service)
         cause = found.detail or f"the call of {found.caller} to {found.callee}: {found.error}"
-        return self._add_failure_details(
-            replace(outcome, cause=cause, caller=found.caller), found.callee
-        )
+        is_vague = found.error in (TIMED_OUT, SERVER_ERROR) and not found.detail
+        failure = replace(outcome, cause=cause, caller=found.caller, may_hide_cause=is_vague)
+        return self._add_failure_details(failure, found.callee)
 
     def _add_failure_details(self, outcome: RequestOutcome, name: str) -> RequestOutcome:
         """Add to a failed request's outcome the target service and whether that service is down."""

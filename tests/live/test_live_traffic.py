@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import itertools
+from unittest.mock import Mock
 
 import pytest
 
+from simswarm.live.client import Entry, LiveClient
 from simswarm.live.options import LiveOptions
 from simswarm.live.session import run_live
 from simswarm.live.supervisor.state import StateFolder
@@ -104,6 +106,23 @@ def test_only_what_a_live_client_cannot_do_is_refused(text, engine, messages):
     reading, _ = read_scenario(f"simswarm: 1\n{text}\n", {})
     found = check_live_support(reading, LiveOptions(engine=engine))
     assert [problem.message for problem in found if problem.is_error] == messages
+
+
+@pytest.mark.parametrize(
+    ("error", "cause", "is_hidden"),
+    [
+        ("connection refused", "", False),
+        ("timed out", "", True),
+        ("server error", "", True),
+        ("server error", '{"caller": "web", "callee": "api", "error": "unknown host"}', False),
+        ("server error", '{"caller": "web", "callee": "api", "error": "timed out"}', True),
+    ],
+)
+def test_a_timeout_or_a_real_server_error_may_hide_its_cause(error, cause, is_hidden):
+    client = Mock(_is_up=lambda node: True, _add_failure_details=lambda outcome, name: outcome)
+    result = Mock(error=error, cause=cause)
+    outcome = LiveClient._build_outcome(client, Mock(), Entry("m1"), result)
+    assert outcome.may_hide_cause == is_hidden
 
 
 @pytest.mark.slow

@@ -21,7 +21,7 @@ from simswarm.runner.options import RunOptions
 from simswarm.runner.run_length import WorkLimitExceeded
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.dependencies import find_broken_dependency, find_unmet_needs
+from simswarm.runner.state.dependencies import find_broken_dependencies, find_unmet_needs
 from simswarm.runner.state.ground_truth import runs_image
 from simswarm.runner.state.quorum import find_quorum_services
 from simswarm.runner.state.readiness import find_unready_services
@@ -351,8 +351,8 @@ class _Observer:
 
     def _has_lost_quorum(self, service: str) -> bool:
         members = find_quorum_services(self._view, service)
-        failures = (find_broken_dependency(self._view, member) for member in members)
-        return bool(members) and all(failure and failure.is_quorum_loss for failure in failures)
+        found = (find_broken_dependencies(self._view, member) for member in members)
+        return bool(members) and all(failures and failures[0].is_quorum_loss for failures in found)
 
     def build_observation(self) -> Observation:
         runner = self._runner

@@ -6,7 +6,8 @@ The dependencies are the `calls` and quorums under `applications`. Actual reques
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 from simswarm.runner.state.quorum import find_quorum_services, has_quorum
@@ -19,6 +20,8 @@ from simswarm.worlds.sim.machine.known_images import find_known_image
 class DependencyFailure(NamedTuple):
     """The reason why a service is unusable."""
 
+    service: str
+    """The service that is down, unreachable or unable to work."""
     description: str
     """The failure as shown to the user, such as `db is down`."""
     is_quorum_loss: bool = False
@@ -67,20 +70,36 @@ def find_called_virtual_ip(view: ClusterView, service: str, upstream: str = "") 
     return ""
 
 
-def find_broken_dependency(view: ClusterView, service: str) -> DependencyFailure | None:
-    """Return the dependency failure that makes a service unusable.
+def find_broken_dependencies(view: ClusterView, service: str) -> list[DependencyFailure]:
+    """Return the dependency failures that make a service unusable.
 
     A service is unusable without its quorum, without disk space for its data, or without a service
-    that it is required to call and can reach. Return None if all its dependencies are available.
+    that it is required to call and can reach.
     """
-    if not view.has_network_faults:
-        return _explain_unusable_service(view, service, None, ())
-    reason = None
+    if not view.has_network_faults or not view.truth.serving[service]:
+        return list(_explain_unusable_service(view, service, None, ()))
+    failures = []
     for node in sorted(_find_serving_nodes(view, service)):
-        reason = _explain_unusable_service(view, service, {node}, ())
-        if not reason:
+        failures = list(_explain_unusable_service(view, service, {node}, ()))
+        if not failures:
             break
-    return reason
+    return failures
+
+
+def find_dependent_services(view: ClusterView, service: str) -> list[str]:
+    """Return a service and all services whose `needs` lead to it, directly or transitively."""
+    dependents = [service]
+    for callee in dependents:
+        dependents += [
+            caller
+            for caller, application in view.applications.items()
+            if caller not in dependents
+            and any(
+                callee in _resolve_callees(view, caller, Call(to=name))
+                for name in application.needs
+            )
+        ]
+    return dependents
 
 
 def find_unmet_needs(view: ClusterView, service: str) -> list[str]:
@@ -90,7 +109,7 @@ def find_unmet_needs(view: ClusterView, service: str) -> list[str]:
         name
         for name in (() if application is None else application.needs)
         if all(
-            _explain_unavailable_callee(view, callee, None, (service,))
+            any(_explain_unavailable_callee(view, callee, None, (service,)))
             for callee in _resolve_callees(view, service, Call(to=name))
         )
     ]
@@ -100,36 +119,53 @@ def find_isolated_nodes(view: ClusterView, service: str) -> list[str]:
     """Return a service's nodes if each is cut off from most other nodes, or else an empty list."""
     if not view.has_network_faults:
         return []
-    up = [name for name in view.committed.nodes_by_name if name not in view.truth.down]
+    up = _list_running_nodes(view)
     own = sorted(_find_serving_nodes(view, service))
     reached = _select_reachable_nodes(view, own, up)
     return own if 2 * len(reached) < len(up) else []
 
 
+def is_cut_off(view: ClusterView, node: str) -> bool:
+    """Return True if a node can't reach most running nodes, while another node can."""
+    if not view.has_network_faults:
+        return False
+    up = _list_running_nodes(view)
+
+    def count_reachable(source: str) -> int:
+        reached = _select_reachable_nodes(view, [source], up)
+        return sum(view.can_gossip(source, target) for target in reached)
+
+    half = len(up) / 2
+    return count_reachable(node) < half and any(count_reachable(other) > half for other in up)
+
+
+def _list_running_nodes(view: ClusterView) -> list[str]:
+    return [name for name in view.committed.nodes_by_name if name not in view.truth.down]
+
+
 def _explain_unusable_service(
     view: ClusterView, service: str, nodes: set[str] | None, callers: tuple[str, ...]
-) -> DependencyFailure | None:
-    """Return the failed dependency of a service's containers on `nodes` (None: on any node)."""
+) -> Iterator[DependencyFailure]:
+    """Yield the failed dependencies of a service's containers on `nodes` (None: on any node)."""
     joined = find_quorum_services(view, service)
     if joined and not any(
         has_quorum(view, node, joined) for node in nodes or _find_serving_nodes(view, service)
     ):
-        return DependencyFailure(f"{service} has no quorum", is_quorum_loss=True)
+        yield DependencyFailure(service, f"{service} has no quorum", is_quorum_loss=True)
     if _is_out_of_space(view, service):
-        return DependencyFailure(f"{service} can't write to its full disk")
+        yield DependencyFailure(service, f"{service} can't write to its full disk")
     callers = (*callers, service)
     for call in _get_declared_calls(view, service):
         if call.optional:
             continue
         reasons = [
-            _explain_unavailable_callee(view, callee, nodes, callers)
+            list(_explain_unavailable_callee(view, callee, nodes, callers))
             for callee in _resolve_callees(view, service, call)
         ]
         if not reasons:
-            return DependencyFailure(f"{service} can't find {' or '.join(call.names)}")
-        if all(reasons):
-            return reasons[0]
-    return None
+            yield DependencyFailure(service, f"{service} can't find {' or '.join(call.names)}")
+        elif all(reasons):
+            yield from chain.from_iterable(reasons)
 
 
 def _is_out_of_space(view: ClusterView, service: str) -> bool:
@@ -151,16 +187,17 @@ def _is_out_of_space(view: ClusterView, service: str) -> bool:
 
 def _explain_unavailable_callee(
     view: ClusterView, callee: str, sources: set[str] | None, callers: tuple[str, ...]
-) -> DependencyFailure | None:
-    """Return the reason why a callee is unavailable from the nodes `sources`, if it is."""
-    if not view.truth.serving[callee]:
-        return DependencyFailure(f"{callee} is down")
+) -> Iterator[DependencyFailure]:
+    """Yield the reasons why a callee is unavailable from the nodes `sources`."""
     nodes = None
-    if sources is not None:
+    if not view.truth.serving[callee]:
+        yield DependencyFailure(callee, f"{callee} is down")
+    elif sources is not None:
         nodes = _select_reachable_nodes(view, sources, _find_serving_nodes(view, callee))
         if not nodes:
-            return DependencyFailure(f"{callers[-1]} can't reach {callee}")
-    return None if callee in callers else _explain_unusable_service(view, callee, nodes, callers)
+            yield DependencyFailure(callee, f"{callers[-1]} can't reach {callee}")
+    if callee not in callers:
+        yield from _explain_unusable_service(view, callee, nodes or None, callers)
 
 
 def _select_reachable_nodes(

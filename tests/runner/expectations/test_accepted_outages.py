@@ -28,6 +28,10 @@ def on(constraint: str) -> Document:
     return {"placement": {"constraints": [f"node.{constraint}"]}}
 
 
+def restart(service: str, at: str) -> Document:
+    return {"at": at, "update": {"service": service, "force": True}}
+
+
 def build(events: list[Document], limit: Document = REQUESTS, **keys: Any) -> Document:
     """Return a scenario in which `web` on the manager calls `db`, which is pinned to w1."""
     web = {"image": "web:1", "ports": ["80:80"], "deploy": on("hostname == m1")}
@@ -58,13 +62,13 @@ slow = pytest.mark.slow
 @pytest.mark.parametrize("limit", [REQUESTS, DOWNTIME, DOWNTIME | {"flow": "users"}])
 @pytest.mark.parametrize(
     "event",
-    [CRASH, {"at": "5s", "update": {"service": "db", "force": True}}],
+    [CRASH, restart("db", "5s")],
     ids=["crash", "update"],
 )
 def test_an_outage_of_a_listed_service_passes_and_is_reported(event, limit):
     verdict, message = evaluate(build([event], limit))
     assert verdict == "pass"
-    assert re.search(r"; accepted: db down for \d+\.\d s$", message)
+    assert re.match(r"accepted: db down for \d+\.\d s(, \d+ failed requests)?; otherwise ", message)
     assert evaluate(build([event], limit | {"unless_down": [], "max_downtime": "2s"}))[0] == "fail"
 
 
@@ -78,15 +82,19 @@ def test_requests_in_flight_are_accepted_but_earlier_failures_are_not():
     assert evaluate(scenario)[0] == "fail"
 
 
-def test_a_percentage_refers_to_all_requests():
-    limit = REQUESTS | {"failed_requests": "1%", "during": "0s..50s"}
-    assert evaluate(build([CRASH], limit))[1].startswith("0 of 50 requests failed")
+def test_a_row_counts_the_accepted_failures_and_a_percentage_refers_to_all_requests():
+    limit = REQUESTS | {"failed_requests": "1%", "during": "0s..70s"}
+    run = simswarm.run(build([CRASH], limit))
+    failed = len(list(run.trace.records("request.failed")))
+    expected = f" s, {failed} failed requests; otherwise 0 of 70 requests failed"
+    assert expected in run.expectations[0].message
 
 
 @pytest.mark.parametrize("limit", [REQUESTS, DOWNTIME])
 def test_a_database_that_never_returns_does_not_pass(limit):
-    scenario = build([{"at": "5s", "crash": "w1"}], limit, until="40s")
-    assert evaluate(scenario) == ("undecided", "db was still down when the window ended")
+    verdict, message = evaluate(build([{"at": "5s", "crash": "w1"}], limit, until="40s"))
+    assert verdict == "undecided"
+    assert message.startswith("db was still down when the window ended; the window must last")
 
 
 @slow
@@ -94,8 +102,105 @@ def test_a_database_that_never_returns_does_not_pass(limit):
 def test_a_caller_that_never_recovers_does_not_pass(limit):
     scenario = build([CRASH, {"at": "10s", "scale": {"web": 0}}], limit)
     assert evaluate(scenario)[0] == "fail"
-    verdict, message = evaluate(scenario | {"until": "45s"})
+    scenario["expect"][0]["availability"] |= {"max_downtime": "1m", "during": "0s..70s"}
+    scenario["expect"][0]["availability"].pop("failed_requests", None)
+    verdict, message = evaluate(scenario)
     assert (verdict, message.endswith("after db had returned")) == ("undecided", True)
+
+
+@slow
+@pytest.mark.parametrize("limit", [REQUESTS, DOWNTIME])
+@pytest.mark.parametrize("is_deployed_later", [False, True])
+def test_a_first_start_is_no_outage(limit, is_deployed_later):
+    scenario = build([restart("web", "10s")], limit | {"max_downtime": "1s", "during": "9s..end"})
+    del scenario["begin"]
+    if is_deployed_later:
+        scenario["expect"][0]["availability"]["unless_down"] = ["late"]
+        late = {"services": {"late": {"image": "late:1"}}}
+        scenario["events"].append({"at": "30s", "deploy": {"stack": late}})
+    verdict, message = evaluate(scenario)
+    assert (verdict, "accepted" in message) == ("fail", False)
+
+
+@slow
+@pytest.mark.parametrize("limit", [REQUESTS, DOWNTIME, {"flow": "users", "max_downtime": "3s"}])
+@pytest.mark.parametrize(
+    ("needs", "verdict"),
+    [
+        ({}, "fail"),
+        ({"web": "idle"}, "fail"),
+        ({"web": "db"}, "pass"),
+        ({"web": "idle", "idle": "db"}, "pass"),
+    ],
+)
+def test_the_recovery_exempts_only_callers_whose_needs_lead_to_the_outage(needs, verdict, limit):
+    release = {"at": "12s", "update": {"service": "web", "image": "web:2"}}
+    limit = limit | {"unless_down": ["db", "idle"]}
+    scenario = build([restart("db", "1s"), release], limit, images={"web:2": {"listen": "8s"}})
+    scenario["stack"]["services"]["idle"] = {"image": "idle:1"}
+    for caller, needed in needs.items():
+        scenario["applications"].setdefault(caller, {})["needs"] = {needed: "exit"}
+    assert evaluate(scenario)[0] == verdict
+
+
+@slow
+def test_an_exempt_callee_does_not_hide_another_callee_that_is_down():
+    events = [restart("db", "1s"), {"at": "10s", "scale": {"api": 0, "cache": 0}}]
+    scenario = build([*events, {"at": "25s", "scale": {"api": 1, "cache": 1}}], DOWNTIME)
+    scenario["stack"]["services"] |= {"api": {"image": "api:1"}, "cache": {"image": "cache:1"}}
+    scenario["applications"] = {"web": {"calls": ["api"]}, "api": {"needs": {"db": "exit"}}}
+    assert evaluate(scenario)[0] == "pass"
+    scenario["applications"]["api"]["calls"] = ["cache"]
+    verdict, message = evaluate(scenario)
+    assert (verdict, "because cache is down" in message) == ("fail", True)
+
+
+@slow
+@pytest.mark.parametrize("limit", [REQUESTS, DOWNTIME])
+def test_a_short_window_is_undecided_and_names_the_length_that_passes(limit):
+    def evaluate_window(length: int) -> tuple[str, str]:
+        return evaluate(build([CRASH], limit | {"during": f"e..e + {length}s"}, until="70s"))
+
+    (needed,) = map(int, re.findall(r"at least (\d+) s instead of 10.0 s", evaluate_window(10)[1]))
+    assert evaluate_window(needed - 1)[0] == "undecided"
+    assert evaluate_window(needed)[0] == "pass"
+
+
+@slow
+@pytest.mark.parametrize(
+    ("fault", "verdict"),
+    [
+        ({"pause": "w1"}, "pass"),
+        ({"crash": {"target": "w1", "containers": "run"}}, "pass"),
+        ({"partition": [["w1"]]}, "pass"),
+        ({"partition": {"groups": [["w1"]], "only": "gossip"}}, "pass"),
+        ({"partition": {"groups": [["w1"]], "only": "overlay"}}, "pass"),
+        ({"partition": [["m1"], ["w1"], ["w2"]]}, "fail"),
+    ],
+)
+def test_a_task_that_the_majority_cannot_reach_does_not_serve(fault, verdict):
+    assert evaluate(build([{"at": "0s", "for": "30s", **fault}]))[0] == verdict
+
+
+@slow
+def test_an_outage_lasts_exactly_while_no_replica_is_within_reach():
+    events = [{"at": "1s", "pause": "w2", "for": "6s"}]
+    events.append({"at": "3s", "partition": [["w1"]], "for": "2500ms"})
+    scenario = build(events, DOWNTIME)
+    scenario["stack"]["services"]["db"]["deploy"] = {"replicas": 2, **on("role == worker")}
+    assert evaluate(scenario)[1].startswith("accepted: db down for 2.5 s;")
+
+
+@slow
+def test_a_proxy_may_take_its_time_to_find_the_listed_service():
+    events = [{"at": "1s", "scale": {"db": 0}}, {"at": "22s", "scale": {"db": 1}}]
+    scenario = build(events, applications={"proxy": {"resolve": "20s"}})
+    services = scenario["stack"]["services"]
+    services["proxy"] = services.pop("web") | {"image": "proxy:1"}
+    services["db"]["deploy"]["labels"] = {"role": "db"}
+    for to in ("db", "labels.role==db"):
+        scenario["traffic"][0] |= {"to": to, "through": "proxy"}
+        assert evaluate(scenario)[0] == "pass"
 
 
 @slow
@@ -153,30 +258,31 @@ def test_each_occurrence_of_an_event_knows_the_earlier_outages():
     events = [
         {"at": "1s", "update": {"service": "db", "force": True}},
         {"id": "tick", "every": {"period": "4s", "start": "12s", "times": 2}, "note": "tick"},
-        {"at": "16s", "update": {"service": "web", "force": True}},
+        restart("web", "16s"),
     ]
-    limit = DOWNTIME | {"max_downtime": "1s", "during": "tick..tick + 12s"}
-    assert evaluate(build(events, limit))[0] == "pass"
+    limit = DOWNTIME | {"max_downtime": "1s", "during": "tick..tick + 30s"}
+    scenario = build(events, limit)
+    scenario["applications"]["web"]["needs"] = {"db": "exit"}
+    assert evaluate(scenario)[1].endswith("2 of 2 occurrences passed")
 
 
 @given(st.lists(st.integers(1, 50), min_size=2, max_size=8), st.integers(0, 200))
-def test_downtime_counts_only_outside_the_outages_and_their_recoveries(lengths, limit):
+def test_the_downtime_of_another_service_counts_whenever_the_listed_one_serves(lengths, limit):
     """The checked service is down throughout, while the listed one alternates."""
     check = {"service": "other", "max_downtime": f"{limit}s", "unless_down": ["web"]}
     stage = Stage()
     checker = stage.expect(availability=check)
-    counted = [0]
-    now = recovered = 0
+    stage.deploy(1)
+    now = 0
     for index, length in enumerate(lengths):
-        is_down = index % 2 == 1
-        stage.view.truth.serving["web"] = 0 if is_down else 1
-        for _ in range(length):
-            checker.observe(now * SECOND)
-            recovered = now + 31 if is_down else recovered
-            counted.append(counted[-1] + 1 if now >= recovered else 0)
-            now += 1
+        if index % 2:
+            stage.die(index - 1)
+        else:
+            stage.up(index)
+        checker.observe(now * SECOND)
+        now += length
     checker.observe(now * SECOND)
-    assert checker.is_broken() == (max(counted) > limit)
+    assert checker.is_broken() == (max(lengths[::2]) > limit)
 
 
 def test_a_misspelt_name_is_reported_and_does_not_pass(tmp_path, capsys):
@@ -193,6 +299,11 @@ def test_a_misspelt_name_is_reported_and_does_not_pass(tmp_path, capsys):
 def test_the_key_is_refused_with_limits_to_which_it_cannot_apply(other):
     with pytest.raises(ScenarioErrors, match="'unless_down' applies only to"):
         load_data(build([CRASH], REQUESTS | other))
+
+
+def test_the_key_is_refused_without_a_limit():
+    with pytest.raises(ScenarioErrors, match="requires 'failed_requests' or 'max_downtime'"):
+        load_data(build([CRASH], {"flow": "users"}))
 
 
 @slow

@@ -104,11 +104,13 @@ class RequestOutcome(Value, frozen=True):
     """The kind of `cause`, if it is one that reports explain further."""
     image: str = ""
     """The image of `task`."""
+    may_hide_cause: bool = False
+    """True if a live run can't see whether `callee` failed, or a service that it calls."""
 
     def build_step(self, *, with_calls: bool) -> tuple[object, ...]:
-        """Return the values for the execution digest. `culprit` and `image` follow from them."""
+        """Return the values for the execution digest. The omitted fields follow from them."""
         calls = [call.build_step(with_calls=True) for call in self.calls] if with_calls else []
-        return (*astuple(self)[:-3], calls)
+        return (*astuple(self)[:-4], calls)
 
     @property
     def root_cause_outcome(self) -> RequestOutcome:
