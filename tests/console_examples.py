@@ -59,6 +59,15 @@ def expand_wildcard(word: str) -> list[str]:
     return files or [word]
 
 
+def run_shell_script(*arguments: str) -> subprocess.CompletedProcess[str]:
+    """Run `sh`, with this environment's `simswarm` on its PATH."""
+    path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
+    environment = os.environ | {"PATH": path}
+    return subprocess.run(
+        ["sh", *arguments], env=environment, capture_output=True, text=True, check=False
+    )
+
+
 def check_example(example: Example) -> str:
     """Run a command here, assert its output and exit code, and return the output."""
     command_line, _, input_file = example.command.partition(" < ")
@@ -70,6 +79,9 @@ def check_example(example: Example) -> str:
         with redirect_stdout(terminal), redirect_stderr(terminal), patch("sys.stdin", stdin):
             code = run(arguments)
         output = terminal.getvalue()
+    elif program == "sh":
+        process = run_shell_script(*arguments)
+        code, output = process.returncode, process.stdout
     else:
         module = [] if program == "python" else ["-m", program]
         command = [sys.executable, *module, *arguments]

@@ -1,4 +1,4 @@
-"""Repeats a passing run with further seeds, because one seed may have been lucky.
+"""Runs the seeds of `runner/seeds.py` for `simswarm run`, with progress, workers and Ctrl-C.
 
 Invariant: the outcome depends only on the scenario, never on the clock or the number of cores. So
 the results of the seeds are taken in their order, in whichever order they finish.
@@ -6,8 +6,8 @@ the results of the seeds are taken in their order, in whichever order they finis
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, nullcontext, suppress
+from collections.abc import Callable, Generator
+from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
@@ -23,29 +23,21 @@ from simswarm.cli.seed_trial import (
 from simswarm.cli.seed_workers import SeedWorkers, start_seed_workers
 from simswarm.cli.show import print_header
 from simswarm.cli.state import state
+from simswarm.runner.seeds import SEEDS, find_deciding_result
 
 if TYPE_CHECKING:
     from simswarm.parallel.user_function import PackedStrategy
     from simswarm.runner.results.run import Run
     from simswarm.scenario.model import Scenario
 
-SEEDS = range(1, 6)
-"""The seeds that a pass needs. The first is the default of a scenario's `seed`."""
 LONG_RUN_SECONDS = 1.0
 """The real time of a run from which workers pay off. They can take as long to start."""
 
 
-def may_try_several_seeds(scenario: Scenario) -> bool:
-    """Return True if a scenario has expectations, and leaves the choice of the seed open."""
-    # A recorded digest belongs to one seed, even if that is the default.
-    has_seed = "seed" in scenario.model_fields_set or scenario.x_digest is not None
-    return bool(scenario.expect) and scenario.hunt is None and not has_seed
-
-
 def try_seeds(scenario: Scenario) -> SeedTrial:
-    """Run a scenario with each of `SEEDS` until one fails, and print the header of the report.
+    """Run a scenario with `SEEDS` until its verdict is certain, and print the report's header.
 
-    The first seed must pass for the others to be tried. Ctrl-C keeps the runs that have finished.
+    Ctrl-C keeps the runs that have finished.
     An error is raised as by `run_with_progress`, below a header that names its seed.
     """
     from simswarm.runner.results.coverage import find_spared
@@ -53,7 +45,8 @@ def try_seeds(scenario: Scenario) -> SeedTrial:
     trial = _Trial(scenario)
     was_interrupted = False
     try:
-        trial.run_seeds()
+        with closing(trial.run_seeds()) as results:
+            find_deciding_result(results)
     except RunStoppedEarly as stopped:
         trial.add(stopped.run)
         was_interrupted = True
@@ -65,12 +58,15 @@ def try_seeds(scenario: Scenario) -> SeedTrial:
         print_header(scenario, trial.current_seed)
         raise
     assert trial.first_run is not None
-    summaries = _take_until_failure(trial.summaries | trial.workers.collect_finished())
-    reported = summaries[-1].failed_run or trial.first_run
+    # After Ctrl-C, the workers may have results that the trial hasn't reached.
+    finished = trial.summaries | trial.workers.collect_finished()
+    summaries = [finished[seed] for seed in sorted(finished)]
+    reported = find_deciding_result(summaries).failed_run or trial.first_run
     print_header(scenario, reported.seed)
     verdicts = {summary.seed: summary.verdict for summary in summaries}
     if reported.verdict != "pass":
-        return SeedTrial(reported, verdicts, was_interrupted, worst={}, spared=None)
+        tried = {seed: verdict for seed, verdict in verdicts.items() if seed <= reported.seed}
+        return SeedTrial(reported, tried, was_interrupted, worst={}, spared=None)
     worst = _find_worst_results([summary for summary in summaries if summary.verdict == "pass"])
     spared = find_spared([summary.coverage for summary in summaries])
     return SeedTrial(reported, verdicts, was_interrupted, worst, spared)
@@ -92,12 +88,11 @@ class _Trial:
         self.summaries[run.seed] = summarize_seed(run)
         self.first_run = self.first_run or run
 
-    def run_seeds(self) -> None:
-        """Run the first seed and, if it passes, the others until one fails."""
+    def run_seeds(self) -> Generator[SeedSummary]:
+        """Yield the result of each seed in order. Closing the generator ends the workers."""
         first = run_with_progress(self._scenario, SEEDS[0], None)
         self.add(first)
-        if first.verdict != "pass":
-            return
+        yield self.summaries[first.seed]
         seconds = first.result["timing"]["wall_seconds"]
         length = round(first.result["simulated_seconds"] * 1e9)
         with (
@@ -110,8 +105,7 @@ class _Trial:
                     self.summaries[seed] = summary
                 else:
                     self.add(self._run_here(seed, length, report))
-                if self.summaries[seed].verdict == "fail":
-                    return
+                yield self.summaries[seed]
                 report(seed, 100)
 
     def _start_workers(self, seconds: float, length: int) -> AbstractContextManager[SeedWorkers]:
@@ -146,16 +140,6 @@ def _pack_strategy_function(scenario: Scenario) -> PackedStrategy | None:
     with suppress(FailedPrecondition):
         return pack_strategy(scenario.cluster.strategy)
     return None
-
-
-def _take_until_failure(summaries: Mapping[int, SeedSummary]) -> list[SeedSummary]:
-    """Return the results in the order of their seeds, up to and including the first failure."""
-    taken = []
-    for seed in sorted(summaries):
-        taken.append(summaries[seed])
-        if summaries[seed].verdict == "fail":
-            break
-    return taken
 
 
 def _find_worst_results(runs: list[SeedSummary]) -> dict[int, SeedResult]:

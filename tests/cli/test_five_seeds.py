@@ -19,18 +19,7 @@ from simswarm.cli.app import run as run_command
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.errors import ScenarioError
-
-SWARM = """\
-simswarm: 1
-cluster: {managers: 1, workers: 3}
-begin: converged
-stack: {services: {db: {image: "db:1"}}}
-until: 2s
-"""
-LUCKY = SWARM + "expect: [{name: elsewhere, placement: {service: db, never: [w3]}}]\n"
-"""Passes unless the seed places the task on w3."""
-SOUND = SWARM + "expect: [{running: {service: db, at_least: 1}}]\n"
-UNLUCKY_SEED = 4
+from tests.seed_scenarios import LUCKY, SOUND, SWARM, UNLUCKY_SEED, build_scenario
 
 
 @pytest.fixture(autouse=True)
@@ -155,19 +144,6 @@ def scenarios_that_depend_on_placement(draw):
     workers = draw(st.integers(2, 5))
     nodes = st.sampled_from(["m1", *(f"w{number + 1}" for number in range(workers))])
     return build_scenario(workers, draw(nodes), draw(nodes))
-
-
-def build_scenario(workers, failing, undecided):
-    trigger = f"time >= 1.0 && tasks['db.1'].node != '{undecided}'"
-    return {
-        "simswarm": 1,
-        "cluster": {"managers": 1, "workers": workers},
-        "begin": "converged",
-        "stack": {"services": {"db": {"image": "db:1"}}},
-        "until": "2s",
-        "events": [{"when": trigger, "note": "The task is elsewhere."}],
-        "expect": [{"placement": {"service": "db", "never": [failing]}}],
-    }
 
 
 @pytest.mark.slow

@@ -9,11 +9,11 @@ from xml.etree import ElementTree
 import pytest
 
 import simswarm
-from simswarm.cli import seeds
 from simswarm.cli.app import run as run_command
 from simswarm.cli.seed_trial import SeedResult
 from simswarm.cli.show import MAX_PASSES
 from simswarm.runner.expectations.checker import ExpectationResult
+from simswarm.runner.seeds import SEEDS
 
 OUTAGE = """\
 simswarm: 1
@@ -45,7 +45,7 @@ def cli(capsys, tmp_path, monkeypatch):
 
 @pytest.fixture(scope="module")
 def worst():
-    outcomes = {seed: simswarm.run(OUTAGE, seed).expectations[1] for seed in seeds.SEEDS}
+    outcomes = {seed: simswarm.run(OUTAGE, seed).expectations[1] for seed in SEEDS}
     return max(outcomes.items(), key=lambda item: item[1].measured)
 
 
@@ -78,7 +78,7 @@ def test_pipelines_get_the_worst_seed_without_a_failure(cli, worst):
 def test_an_undecided_seed_is_never_the_worst(cli):
     event = """{when: "time >= 1.0 && time < 5.0 && tasks['web.1'].node == 'w2'", note: spared}"""
     result = json.loads(cli(OUTAGE.replace("events:", f"events:\n  - {event}"), "--format", "json"))
-    assert len(result["passed_seeds"]) < len(seeds.SEEDS)
+    assert len(result["passed_seeds"]) < len(SEEDS)
     assert result["expectations"][1]["worst"] == {"seed": 1, "measured": 0, "margin": 30}
 
 

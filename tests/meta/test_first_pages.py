@@ -6,8 +6,6 @@ import math
 import re
 import runpy
 import shlex
-import subprocess
-import sys
 
 import pytest
 import yaml
@@ -18,7 +16,8 @@ import simswarm
 from simswarm.cli.app import app, run
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import get_shipped_directory
-from tests.console_examples import check_example, check_output, find_examples
+from tests.console_examples import check_example, check_output, find_examples, run_shell_script
+from tests.seed_scenarios import LUCKY
 from tools import pictures
 from tools.pictures import ROOT, write_examples
 
@@ -29,6 +28,8 @@ README_SWEEP = [
     if example.command.startswith(("simswarm sweep ", "simswarm plot "))
 ]
 """The guide to sweeps has the same commands, so its test checks these examples too."""
+MARKING_COMMAND = "sh mark.sh"
+"""A command of the teaching guide that needs submissions, so it has its own test."""
 
 
 @pytest.mark.quotes
@@ -55,7 +56,8 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     assert len(examples) == page.count("\n$ ") > 0
     for example in examples:
         # tests/live/test_readme.py runs those that need Docker.
-        if not example.needs_docker and example not in README_SWEEP:
+        has_own_test = example in README_SWEEP or example.command == MARKING_COMMAND
+        if not example.needs_docker and not has_own_test:
             check_example(example)
     assert "`simswarm view last`" in page
     assert run(["view", "last", "--out", "run.html"]) == 0
@@ -155,22 +157,34 @@ def test_each_of_the_eight_questions_has_its_own_lesson():
     assert set(questions) <= lessons
 
 
-@pytest.mark.slow
-def test_the_sweep_of_the_teaching_guide_tells_a_solution_from_a_wrong_answer(tmp_path):
-    page = DOCS / "how-to" / "teaching.md"
-    write_examples(page, tmp_path)
-    wrong = (tmp_path / "stack.yml").read_text()
-    solved = wrong.replace("rollback}", "rollback, order: start-first}")
+@pytest.fixture
+def submissions(tmp_path, monkeypatch):
+    """The folder of the submissions, beside the files of the teaching guide."""
+    monkeypatch.chdir(tmp_path)
+    write_examples(DOCS / "how-to/teaching.md", tmp_path)
     (tmp_path / "handed-in").mkdir()
-    (tmp_path / "handed-in/alice.yml").write_text(wrong)
-    (tmp_path / "handed-in/bob.yml").write_text(solved)
-    (arguments,) = re.findall(r"^simswarm (sweep .*)", page.read_text(), re.MULTILINE)
-    command = ["sh", "-c", f"{shlex.quote(sys.executable)} -m simswarm {arguments} -j 1"]
-    table = subprocess.run(
-        command, cwd=tmp_path, capture_output=True, text=True, check=False
-    ).stdout
-    assert re.search(r"alice\.yml +0 of 1 +no: .* yes", table)
-    assert re.search(r"bob\.yml +1 of 1 +0 failed +yes", table)
+    return tmp_path / "handed-in"
+
+
+@pytest.mark.quotes
+@pytest.mark.slow
+def test_the_teaching_guide_marks_the_submissions_after_an_invalid_one(submissions):
+    wrong = (submissions.parent / "stack.yml").read_text()
+    solved = wrong.replace("rollback}", "rollback, order: start-first}")
+    (submissions / "Alice Adams.yml").write_text(wrong)
+    (submissions / "Bob Brown.yml").write_text(solved.replace("web:", "shop:"))
+    (submissions / "Carol Clark.yml").write_text(solved)
+    examples = find_examples(DOCS / "how-to/teaching.md")
+    check_example(next(example for example in examples if example.command == MARKING_COMMAND))
+    report = (submissions / "Bob Brown.yml.log").read_text()
+    assert re.search(r"exercise\.yaml:\d+:\d+: .* there is no service 'web'", report)
+
+
+@pytest.mark.slow
+def test_the_teaching_guide_fails_a_submission_that_passes_only_with_lucky_seeds(submissions):
+    (submissions / "O'Neil #2.yml").write_text('services: {db: {image: "db:1"}}')
+    (submissions.parent / "exercise.yaml").write_text(LUCKY)
+    assert run_shell_script("mark.sh").stdout == "handed-in/O'Neil #2.yml,1\n"
 
 
 def test_the_index_or_the_api_overview_links_to_every_page():

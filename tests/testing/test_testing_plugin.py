@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 import subprocess
@@ -16,9 +17,11 @@ import pytest
 from simswarm.cli.app import run as run_cli
 from simswarm.hunt.planfile import Finding, write
 from simswarm.hunt.raft.plan import Plan
+from simswarm.runner.results.bundle import Bundle
 from simswarm.testing.items import _parse_seeds as seeds_of
 from simswarm.testing.items import _read_pytest_settings as settings_of
 from simswarm.testing.plugin import _get_marker_arguments as marked
+from tests.seed_scenarios import LUCKY, SWARM, UNLUCKY_SEED, build_scenario
 
 PLAIN = """
 simswarm: 1
@@ -302,6 +305,61 @@ def test_hunts_are_scenario_files_too(house):
     assert "calm.swarm.yaml::calm PASSED" in house.text
     assert house.section("found").startswith("fail  ")
     assert house.three("found")[1] == "simswarm run found.swarm.yaml"
+
+
+@pytest.fixture(scope="module")
+def seeded(tmp_path_factory):
+    """Run pytest on files whose verdicts depend on the seed."""
+    folder = tmp_path_factory.mktemp("seeded")
+    files = {
+        "lucky": LUCKY,
+        "later-undecided": json.dumps(build_scenario(5, failing="w5", undecided="m1")),
+        "undecided-then-failed": json.dumps(build_scenario(5, failing="w4", undecided="m1")),
+        "first-undecided": SWARM + "expect: [{running: {service: db, at_least: 2, within: 1m}}]",
+        "own-seed": LUCKY + "seed: 1",
+        "chosen": LUCKY + "x-pytest: {seeds: [1]}",
+        "known": LUCKY + "x-pytest: {xfail: a later seed fails}",
+        "invalid": LUCKY + "x-pytest: {xfail: a later seed fails}\nevent: []",
+    }
+    for name, text in files.items():
+        (folder / f"{name}.swarm.yaml").write_text(text)
+    return House(folder, run(folder, "-v").stdout)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "outcome", "code"),
+    [
+        ("lucky", "FAILED", 1),
+        ("later-undecided", "PASSED", 0),
+        ("undecided-then-failed", "FAILED", 1),
+        ("first-undecided", "FAILED", 3),
+        ("own-seed", "PASSED", 0),
+        ("known", "XFAIL", 1),
+        ("invalid", "FAILED", 2),
+    ],
+)
+def test_a_file_has_the_same_verdict_as_on_the_command_line(seeded, name, outcome, code):
+    assert f"{name}.swarm.yaml::{name} {outcome}" in seeded.text
+    assert run_simswarm(seeded.folder, f"simswarm run {name}.swarm.yaml") == code
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "seed"),
+    [("lucky", UNLUCKY_SEED), ("undecided-then-failed", 5), ("first-undecided", 1)],
+)
+def test_the_deciding_seed_is_named_and_saved(seeded, name, seed):
+    _, again, look = seeded.three(name)
+    assert f"\nwith seed {seed}\n" in seeded.section(name)
+    assert again == f"simswarm run {name}.swarm.yaml --seed {seed}"
+    assert Bundle(seeded.folder / shlex.split(look)[-1]).result["seed"] == seed
+
+
+@pytest.mark.slow
+def test_no_other_seed_is_tried_besides_a_chosen_one(seeded):
+    assert "chosen.swarm.yaml::chosen[seed1] PASSED" in seeded.text
+    assert "1 passed" in run(seeded.folder, "lucky.swarm.yaml --simswarm-seed=1").stdout
 
 
 @pytest.fixture(scope="module")
