@@ -316,6 +316,11 @@ class DataKeptChecker(AlwaysChecker):
                         f"no volume of {service} holds {directory.path}, so its next task "
                         f"would start without data: mount a volume {where}"
                     )
+                if directory.location.kind == "unnamed volume":
+                    return (
+                        f"the next task of {service} wouldn't get {directory.location}, "
+                        "so it would start without data: give the volume a name"
+                    )
             if writer.changing_name:
                 reason = _describe_changing_name(writer.changing_name)
                 return f"the next task of {service} would start without data: {reason}"

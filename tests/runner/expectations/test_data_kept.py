@@ -206,3 +206,14 @@ def test_a_disk_that_is_erased_in_the_window_is_one_loss_whatever_follows(later)
     found = judged(f"{erase}, {later}", where=PINNED, during="outage")
     assert (found.verdict, found.measured) == ("fail", 1)
     assert found.message == "db.1 lost the volume pg with the disk of w1 at 10.0 s"
+
+
+@pytest.mark.parametrize("events", ["", "{at: 10s, crash: {target: w1, lose: disk}}"])
+def test_data_in_an_anonymous_volume_never_passes(events):
+    result = judged(events, "until: 15s", volumes="/data", where=PINNED)
+    assert result.verdict == "undecided"
+    assert "wouldn't get the unnamed volume at /data" in result.message
+
+
+def test_a_service_without_state_may_have_an_anonymous_volume():
+    assert judged("", "applications: {db: {state: none}}", volumes="/data").verdict == "pass"
