@@ -39,7 +39,7 @@ from simswarm.runner.state.view import ClusterView
 from simswarm.runner.state.waits import Wait, find_update_waits
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.forms import shorten
-from simswarm.scenario.grammar.moments import Finally
+from simswarm.scenario.grammar.moments import AfterEvent, Finally
 from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.model import expect as model
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant
@@ -392,7 +392,7 @@ class LeaderElectedChecker(EventuallyChecker):
 
 
 class UpdateStateChecker(EventuallyChecker):
-    """Checks that a service's update reaches the expected state by a deadline."""
+    """Checks that a service's first update since an event reaches a state by a deadline."""
 
     check: model.UpdateReaches
     _baseline: Instant | bool | None = False
@@ -401,7 +401,12 @@ class UpdateStateChecker(EventuallyChecker):
     False means that the check hasn't been evaluated yet.
     """
 
-    _last_state = ""
+    _last_state: str | None = None
+    """The state at the previous observation; None before the first."""
+    _ending = ""
+    """The state in which the expectation's update has ended, or that its rollback has reached."""
+    _is_superseded = False
+    """True once a later update has begun. Its states don't count."""
     _cleared: tuple[str, Instant] | None = None
     """The last update state that a change to the service has cleared, and when."""
     _waits: Sequence[Wait] = ()
@@ -425,9 +430,28 @@ class UpdateStateChecker(EventuallyChecker):
             self._cleared = None
         elif self._last_state:
             self._cleared = self._last_state, now
+        if state and self._last_state not in (None, state) and self._is_after_event(now):
+            self._follow_update(state)
         self._last_state = state
         self.observe_waits(now)
         super().observe(now)
+
+    def _is_after_event(self, now: Instant) -> bool:
+        """Return True after the event of `after`, without its delay, or else after the start."""
+        after = self.check.after
+        delay = after.delay if isinstance(after, AfterEvent) else 0
+        return self.start is not None and now > self.start - delay
+
+    def _follow_update(self, state: str) -> None:
+        """Record that the update has ended in a new state, or that a later update has begun."""
+        if self._ending:
+            # A live run may miss the state `updating`.
+            self._is_superseded |= state in ("updating", "completed")
+            if not self._is_superseded:
+                self._ending = state
+        # A rollback that was under way at the event belongs to an earlier update.
+        elif state != "updating" and self._last_state != "rollback_started":
+            self._ending = state
 
     def observe_waits(self, now: Instant) -> None:
         """Record what the update waits for, until it has reached the state."""
@@ -436,9 +460,12 @@ class UpdateStateChecker(EventuallyChecker):
 
     def on_deadline_missed(self, now: Instant) -> None:
         """Record the state that was found instead, and what the update is waiting for."""
-        self.cause = "cleared" if self._cleared else self._last_state or "no update"
-        self._waits = describe_waits(self._find_waits())
-        self._deposals = self.view.deposals.list_since(self.start or 0)
+        if self._is_superseded:
+            self.cause = self._ending
+        else:
+            self.cause = "cleared" if self._cleared else self._last_state or "no update"
+            self._waits = describe_waits(self._find_waits())
+            self._deposals = self.view.deposals.list_since(self.start or 0)
         super().on_deadline_missed(now)
 
     def final_outcome(self) -> ExpectationResult:
@@ -463,7 +490,7 @@ class UpdateStateChecker(EventuallyChecker):
     def evaluate(self, start: Instant, now: Instant) -> tuple[Instant, str] | None:
         """Check whether an update that began after `start` has reached the expected state."""
         state, begun = self._get_update_state()
-        reached = state == self.check.state
+        reached = state == self.check.state and not self._is_superseded
         if self._baseline is False:
             self._baseline = begun if reached else None
         is_new = self._baseline is None or begun != self._baseline
@@ -471,6 +498,9 @@ class UpdateStateChecker(EventuallyChecker):
 
     def describe_failure(self) -> str:
         """Return the current and the expected update state."""
+        if self._is_superseded:
+            found = f"the update reached {self._ending}, and a later one doesn't count"
+            return f"{found}: not {self.check.state}"
         if self._cleared is not None:
             state, at = self._cleared
             return (

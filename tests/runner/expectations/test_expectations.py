@@ -304,6 +304,44 @@ def test_an_update_that_was_over_before_does_not_count(stage):
     assert checker.outcome().message == "completed after 21.0 s (within 60 s, margin 39.0 s)"
 
 
+@pytest.mark.parametrize(
+    ("states", "expected", "after", "verdict"),
+    [
+        ("updating paused - updating completed", "completed", "release", "fail"),
+        ("updating rollback_started - updating completed", "completed", "release", "fail"),
+        ("updating rollback_completed updating completed", "completed", "release + 25s", "fail"),
+        ("updating paused completed", "completed", None, "fail"),
+        ("updating completed - updating paused", "paused", "release", "fail"),
+        ("updating paused updating rollback_completed", "rollback_completed", "release", "fail"),
+        ("updating - updating completed", "completed", "release", "pass"),
+        ("updating paused rollback_completed", "rollback_completed", "release", "pass"),
+        ("updating completed rollback_completed", "rollback_completed", "release", "pass"),
+        ("updating paused - updating completed", "completed", "repair", "pass"),
+        (
+            "updating rollback_started rollback_completed updating completed",
+            "completed",
+            "repair",
+            "pass",
+        ),
+    ],
+)
+def test_only_the_first_update_since_the_event_counts(stage, states, expected, after, verdict):
+    stage.deploy(1)
+    stage.expect(update={"service": "web", "state": expected} | ({"after": after} if after else {}))
+    stage.view.event_times.fire("release", 0)
+    stage.look()
+    for number, state in enumerate(states.split(), 1):
+        stage.wait(10 * number)
+        status = (
+            None if state == "-" else UpdateStatus(UpdateState[state.upper()], started_at=number)
+        )
+        stage.deploy(1, update_status=status)
+        if number == 2:
+            stage.view.event_times.fire("repair", stage.view.now)
+        stage.look()
+    assert stage.end(60).verdict == verdict
+
+
 def test_an_update_that_ends_otherwise_fails_and_says_how(stage):
     stage.expect(update={"service": "web", "state": "completed", "within": "30s"})
     stage.deploy(1, update_status=UpdateStatus(UpdateState.PAUSED, started_at=1))
