@@ -303,7 +303,10 @@ class LiveClient:
             return self._add_failure_details(failure, request.service)
         cause = found.detail or f"the call of {found.caller} to {found.callee}: {found.error}"
         is_vague = found.error in (TIMED_OUT, SERVER_ERROR) and not found.detail
-        failure = replace(outcome, cause=cause, caller=found.caller, may_hide_cause=is_vague)
+        calls = (RequestOutcome(callee=found.upstream),)
+        failure = replace(
+            outcome, cause=cause, caller=found.caller, calls=calls, may_hide_cause=is_vague
+        )
         return self._add_failure_details(failure, found.callee)
 
     def _add_failure_details(self, outcome: RequestOutcome, name: str) -> RequestOutcome:

@@ -38,6 +38,7 @@ from simswarm.worlds.live.guest.commands import CountGossipPeers, HasIPVS
 from simswarm.worlds.sim.traffic.balancer import HEALTHY_THRESHOLD
 from simswarm.worlds.sim.traffic.requests import (
     BY_PORT,
+    TIMED_OUT,
     BrokenConnection,
     Client,
     Request,
@@ -182,8 +183,17 @@ class LiveTraffic(TrafficRunner):
         state = sent.state
         state.sent -= 1
         state.outages.cancel(sent.number)
-        self._view.requests.cancel(state.name, sent.counts_for, sent.at)
-        self._view.requests.miss(state.name, sent.counts_for, sent.at, outcome.cause)
+        self._view.requests.cancel(state.name, sent.in_flight_for, sent.at)
+        self._view.requests.miss(state.name, sent.in_flight_for, sent.at, outcome.cause)
+
+    def _attribute_to_upstream(self, sent: PendingRequest, proxy: str) -> None:
+        super()._attribute_to_upstream(sent, proxy)
+        if sent.attempts[-1].error != TIMED_OUT:
+            return
+        for name in sent.state.upstreams:
+            if name not in sent.counts_for:
+                reason = f"without a response, it is unknown where {proxy} sent a request"
+                self._view.requests.log(sent.state.name, name).miss(sent.at, reason)
 
     # ── before t = 0 ─────────────────────────────────────────────────────────────────────────
 

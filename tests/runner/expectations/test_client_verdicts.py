@@ -149,3 +149,55 @@ def test_a_host_port_responds_before_the_first_health_check(listen, verdict):
     limits = {"failed_requests": 0, "during": "15s..20s"}
     found = judged(services, UPDATE, limits, traffic=traffic, images={"web:2": {"listen": listen}})
     assert found.verdict == verdict
+
+
+LIVE = {"labels": {"live": "true"}}
+CANARY = [{"at": "2s", "update": {"service": "green", **LIVE}}]
+SWITCH = [*CANARY, {"at": "2s", "update": {"service": "blue", "labels": {"live": "false"}}}]
+
+
+def judge_colours(
+    events: list[Any], limits: dict[str, Any], flow: dict[str, Any], **applications: Any
+) -> list[ExpectationResult]:
+    """Return the availability of a healthy `blue` and a failing `green` behind a proxy."""
+    services = {
+        "proxy": {"image": "edge:1", "ports": ["80:80"]},
+        "blue": {"image": "web:1", "deploy": LIVE},
+        "green": {"image": "web:2", "environment": {"DB_HOST": "db"}},
+        "db": {"image": "db:1", "deploy": {"replicas": 0}},
+    }
+    scenario = {
+        "simswarm": 1,
+        "begin": "converged",
+        "cluster": {"managers": 1, "workers": 0},
+        "stack": {"services": services},
+        "applications": applications,
+        "traffic": [{"to": "labels.live==true", "through": "proxy", "rate": "2/s", **flow}],
+        "events": events,
+        "expect": [{"availability": {"service": name, **limits}} for name in ("blue", "green")],
+        "until": "8s",
+    }
+    return list(play(load_data(scenario)).expectations)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("limits", [{"failed_requests": 0}, {"latency": {"p99": "5s"}}], ids=str)
+@pytest.mark.parametrize("takes", ["1ms", "700ms"])
+def test_a_request_counts_for_the_canary_that_got_it(limits, takes):
+    blue, green = judge_colours(CANARY, limits, {}, proxy={"takes": takes})
+    assert (blue.verdict, green.verdict) == ("pass", "fail")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("during", ["0s..end", "3s..5s"])
+def test_a_service_to_which_the_proxy_sends_nothing_does_not_pass(during):
+    limits = {"failed_requests": 0, "during": during}
+    blue, green = judge_colours(SWITCH, limits, {}, proxy={"resolve": "once"}, blue={"takes": "2s"})
+    assert (blue.verdict, green.verdict) == ("pass", "undecided")
+
+
+@pytest.mark.slow
+def test_a_broken_connection_to_a_proxy_counts_for_every_service_behind_it():
+    events = [*CANARY, {"at": "4s", "container": {"target": "proxy.1", "exit": 1}}]
+    results = judge_colours(events, {"broken_connections": 0}, {"connections": "kept"})
+    assert [result.verdict for result in results] == ["fail", "fail"]

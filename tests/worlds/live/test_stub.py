@@ -145,7 +145,7 @@ def test_the_stub_responds_passes_probes_and_follows_commands(start):
         web.get(name="api")
     assert web.is_healthy()
     web.tell(("outlook", SwarmView(has_quorum=False)))
-    assert wait_for(web.cause) == ["", "web", "server error", "web has no quorum"]
+    assert wait_for(web.cause) == ["", "web", "server error", "web has no quorum", ""]
     web.tell(("unhealthy", None))
     wait_for(lambda: not web.is_healthy())
     web.tell(("exit", 3))
@@ -223,13 +223,13 @@ def test_a_failed_call_is_retried_and_then_named(start, backend):
     backend.accept()[0].close()
     answer(backend.accept()[0])
     assert request.getresponse().status == 200
-    assert web.cause(timeout="0.2") == ["web", "db", "timed out", ""]
+    assert web.cause(timeout="0.2") == ["web", "db", "timed out", "", "db"]
 
 
 @pytest.mark.parametrize(
     ("call", "cause"),
     [
-        (Call([HERE]), ["web", "db1", "connection refused", ""]),
+        (Call([HERE]), ["web", "db1", "connection refused", "", "web"]),
         (Call([HERE], is_optional=True), []),
         (Call([HERE, ALSO_HERE], is_kept=True), []),
     ],

@@ -88,7 +88,7 @@ class RequestFailed(RequestRecord, frozen=True, kw_only=True, tag="request.faile
     The route of its last attempt has the DNS `name`, the key of the load `balancer`, the task's
     `address` and its node, and the `age` of a persistent connection. The failure began between the
     services `caller` (null: the client) and `callee`; `callee_down` is true if no task of `callee`
-    could get requests.
+    could get requests. Behind a proxy, `service` is the one to which the proxy sent the request.
     """
 
     cause: str | None

@@ -95,9 +95,10 @@ class Caller:
                 connect_by = now + (deadline - now) / untried if untried > 1 else end
                 if target := self._choose_target(name):
                     failure = await self._send_request(target, call, connect_by, end, port)
+                    service = self._get_callee(target.name).service
                     if failure is None:
-                        return self._get_callee(target.name).service
-                    cause = failure
+                        return service
+                    cause = failure._replace(upstream=service)
                 else:
                     detail = f"{self._service} knows no task of {name}"
                     cause = self._build_failure_cause(name, SERVER_ERROR)._replace(detail=detail)

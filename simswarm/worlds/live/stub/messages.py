@@ -28,6 +28,8 @@ class Cause(NamedTuple):
     callee: str
     error: str
     detail: str = ""
+    upstream: str = ""
+    """The service that the responding stub called, at the start of the chain."""
 
 
 class Head(NamedTuple):
