@@ -141,7 +141,10 @@ class CopiedSwarm:
             facts = self._view.committed.services_by_name.get(name)
             if facts is not None and known.tasks is not None:
                 count = len(known.tasks)
-                if not count or count <= self._view.count_running_containers(facts) < facts.desired:
+                if (
+                    not count
+                    or count <= self._view.count_running_containers(facts) < facts.required
+                ):
                     incomplete.add(name)
         return incomplete
 

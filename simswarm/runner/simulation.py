@@ -59,6 +59,7 @@ from simswarm.swarm.base.trace.committed import (
 )
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.scenario import (
+    DesiredCountChanged,
     ExpectationDecided,
     InvariantFailed,
     PatchAdvanced,
@@ -346,7 +347,16 @@ class Simulation:
         for observer in self._observers:
             observer.on_committed(changes)
         self._stuck_updates.on_committed()
+        self._record_desired_counts()
         self._schedule_evaluation()
+
+    def _record_desired_counts(self) -> None:
+        """Give reports the numbers that expectations use; no record has labels or constraints."""
+        for service in self.view.committed.services.values():
+            if service.is_global and service.required != service.recorded_count:
+                service.recorded_count = service.required
+                record = DesiredCountChanged(service=service.name, desired=service.required)
+                self.world.observe("", record)
 
     def _clear_committed_swarm_state(self) -> None:
         """Forget the old swarm's objects, because its managers have left and formed a new swarm."""

@@ -20,9 +20,10 @@ from tempfile import TemporaryDirectory
 import simswarm
 from simswarm.cli.app import run as run_command
 from simswarm.report.facts.history import RunHistory
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.interactive import NotConverged
 from simswarm.runner.results.run import Run
-from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.time import SECOND, Instant, parse_duration
 from simswarm.sweeps.job import run_job
 from simswarm.sweeps.notes import list_checks_not_passed
 from simswarm.sweeps.sweep import plan
@@ -84,6 +85,8 @@ def check_table(scenario: Document, run: Run, random: Random) -> Iterator[str]:
             window = entries[result.name]["raft"].get("during", "end")
             if window.endswith("end") and not run.result["raft"]["leader"]:
                 yield f"{result.name} passes without a leader change, but no leader is left"
+        if result.verdict == "pass" and result.kind in ("converged", "availability"):
+            yield from _compare_with_desired(entries[result.name][result.kind], result, run)
         if result.verdict != "pass" or result.kind not in ("running", "spread", "placement"):
             continue
         check = entries[result.name][result.kind]
@@ -94,12 +97,36 @@ def check_table(scenario: Document, run: Run, random: Random) -> Iterator[str]:
                 break
 
 
+def _compare_with_desired(check: Document, result: ExpectationResult, run: Run) -> Iterator[str]:
+    """Describe the shortfalls in the table that contradict a pass of `converged` or `min`."""
+    is_converged = result.kind == "converged"
+    if is_converged:
+        minimum, first, last = "100%", result.at_ns, result.at_ns
+    else:
+        minimum = check.get("min", 0)
+        first, last = _find_judged_period(check, result.at_ns, run)
+    for name, series in RunHistory(run._records).services.items():
+        if name != check.get("service", name):
+            continue
+        ends = [*(count.t for count in series.counts[1:]), inf]
+        for (since, healthy, desired, _), until in zip(series.counts, ends, strict=True):
+            if is_converged and series.mode == "global" and desired == 1:
+                continue  # The service may have no eligible node, and then converges without tasks.
+            needed = minimum if isinstance(minimum, int) else desired * int(minimum[:-1]) / 100
+            if since <= last and first < until and healthy < needed:
+                found = f"{healthy} of {desired} from {since / SECOND} s"
+                yield f"{result.name} passes, but {name} had {found}"
+                break
+
+
 def _find_judged_period(check: Document, passed_at: Instant, run: Run) -> tuple[Instant, Instant]:
     """Return the first and the last instant about which a pass makes a claim."""
     if "after" in check or check.get("during") == "end":
         return passed_at, passed_at
-    event = check.get("during", "").partition("..")[0]
-    return round(run.result["marks"].get(event, 0) * SECOND), passed_at - 1
+    event, _, end = check.get("during", "").partition("..")
+    first = round(run.result["marks"].get(event, 0) * SECOND)
+    _, _, length = end.partition(" + ")
+    return first, (first + parse_duration(length) if length else passed_at) - 1
 
 
 def _list_healthy_containers(run: Run, service: str) -> Iterator[tuple[float, float, Counter[str]]]:

@@ -74,6 +74,8 @@ def _generate_web(random: Random) -> Document:
         "failure_action": random.choice(["pause", "rollback", "continue"]),
     }
     restart = random.choice([{}, {}, {"delay": "80s"}, {"max_attempts": 2}, {"condition": "none"}])
+    if "mode" in mode:  # Docker's own count of a global service omits the tasks that it gives up.
+        restart = random.choice([restart, {"condition": "none"}])
     web = {
         "image": "web:1",
         "ports": ["80:80"],
@@ -115,7 +117,7 @@ def _generate_action(random: Random, scenario: Document, number: int) -> Documen
             *(["scale"] if is_replicated else []),
         ]
     if number == 1:
-        kinds.append("exit")
+        kinds += ["exit"] * (1 if is_replicated else 8)
     match kind := random.choice(kinds):
         case "release":
             image = f"web:{number + 1}"
@@ -124,7 +126,7 @@ def _generate_action(random: Random, scenario: Document, number: int) -> Documen
         case "scale":
             return {"scale": {"web": 2 * number}}
         case "exit":
-            target = random.choice(["db.1", "web.1" if is_replicated else "web.w1"])
+            target = random.choice(["db.1", "web.1"]) if is_replicated else "web.w1"
             return {"container": {"target": target, "exit": 1}}
         case "partition":
             return {"partition": [[node]], **duration}
@@ -175,6 +177,7 @@ def _generate_expectations(random: Random, scenario: Document) -> list[Document]
         )
 
     bound = random.choice(["at_least", "at_most", "exactly"])
+    minimum = random.choice([1, "60%", "100%"])
     downtime = random.choice(["5s", "30s", "2m"])
     state = random.choice(["completed", "completed", "paused", "rollback_completed"])
     accepted = {"unless_down": random.choice([["db"], ["db"], ["db", "web"]])}
@@ -187,7 +190,7 @@ def _generate_expectations(random: Random, scenario: Document) -> list[Document]
         {"running": {"service": "db", bound: 1, **timing()}},
         {"spread": {"service": "web", **groups, **timing()}},
         {"placement": {"service": random.choice(["db", "web"]), "never": ["w1"], **timing()}},
-        {"availability": {"service": "web", "min": random.choice([1, "60%"]), **window()}},
+        {"availability": {"service": "web", "min": minimum, **window()}},
         {"availability": {"service": "web", "max_downtime": downtime, **window()}},
         {"availability": {"service": "web", "max_downtime": downtime, **accepted, **window()}},
         {"data_kept": {"service": "db", **window()}},

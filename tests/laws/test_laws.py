@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.runner.expectations.checks import CHECKERS
-from tests.laws.laws import LAWS, check_phases
+from tests.laws.laws import LAWS, check_phases, check_table
 from tests.laws.recoveries import generate_recovery
 from tests.laws.scenarios import generate_scenario
 
@@ -63,3 +63,26 @@ def test_the_phases_of_recoveries_add_up_and_name_nearly_all_of_the_time(scenari
         for result in run.expectations:
             seconds.update(result.phases)
     assert seconds["other"] < 0.03 * seconds.total()
+
+
+@pytest.mark.parametrize("fault", [{"container": {"target": "web.w1", "exit": 1}}, {"crash": "w1"}])
+def test_the_table_agrees_with_the_verdicts_of_a_global_service(fault):
+    deploy = {"mode": "global", "restart_policy": {"condition": "none"}}
+    scenario = {
+        "simswarm": 1,
+        "begin": "converged",
+        "cluster": {"managers": 1, "workers": 2},
+        "stack": {"services": {"web": {"image": "web:1", "deploy": deploy}}},
+        "events": [{"id": "loss", "at": "1s", **fault}, {"id": "calm", "at": "30s", "note": "x"}],
+        "expect": [
+            {"name": "a", "converged": {"after": "calm"}},
+            {
+                "name": "b",
+                "availability": {"service": "web", "min": "100%", "during": "calm..end"},
+            },
+        ],
+        "until": "40s",
+    }
+    run = simswarm.run(scenario)
+    assert list(check_table(scenario, run, Random(1))) == []
+    assert run.verdict == ("pass" if "crash" in fault else "fail")

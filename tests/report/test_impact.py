@@ -104,8 +104,7 @@ def test_the_desired_number_follows_a_scale():
 @pytest.mark.parametrize(
     ("event", "too_few", "too_many"),
     [
-        ({"crash": "w1"}, 50, 0),
-        ({"partition": [["w1"]]}, 0, 0),
+        ({"pause_node": "w1"}, 0, 0),
         ({"drain": "w1"}, 0, 3),
         ({"join": "w3"}, 3, 0),
         ({"docker": "service update -d --constraint-add node.hostname==w2 app"}, 0, 3),
@@ -118,6 +117,28 @@ def test_a_global_service_is_desired_on_each_eligible_node(event, too_few, too_m
     impact = run.result["impact"]["app"]
     assert impact["seconds_too_few"] == pytest.approx(too_few, abs=0.5)
     assert impact["seconds_too_many"] == pytest.approx(too_many, abs=0.5)
+
+
+@pytest.mark.parametrize("event", [{"crash": "w1"}, {"partition": [["w1"]]}], ids=str)
+def test_a_global_service_is_desired_on_a_lost_node_until_swarm_marks_it_down(event):
+    run = run_service({"mode": "global"}, {"at": "10s", **event}, until="1m")
+    (down,) = (record.t for record in run.trace if record.get("to", None) == "down")
+    impact = run.result["impact"]["app"]
+    expected = (down - 10, 0) if "crash" in event else (0, 60 - down)
+    assert (impact["seconds_too_few"], impact["seconds_too_many"]) == pytest.approx(expected)
+
+
+def test_a_global_service_stays_desired_on_its_nodes_through_a_start_first_rollback():
+    update = {"order": "start-first", "failure_action": "rollback"}
+    run = run_service(
+        {"mode": "global", "update_config": update},
+        {"at": "2s", "update": {"service": "app", "image": "app:2"}},
+        images={"app:2": {"start": "fail"}},
+        expect=[{"availability": {"service": "app", "min": "100%"}}],
+        until="20s",
+    )
+    impact = run.result["impact"]["app"]
+    assert (run.verdict, impact["seconds_too_few"], impact["seconds_too_many"]) == ("pass", 0, 0)
 
 
 def test_jobs_and_one_off_commands_have_no_impact_and_no_row():

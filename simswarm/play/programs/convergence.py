@@ -140,7 +140,7 @@ class _Progress:
         """
         service = self._service
         self._require_viable_update(service)
-        if not service.settled or self._view.committed.find_nodes_missing_task(service):
+        if not service.settled:
             self._stable_tasks = None
             return False
         running = {task.id for task in self._list_tasks() if task.status.state == TaskState.RUNNING}
@@ -180,7 +180,7 @@ class _Progress:
         service = self._service
         count = service.completed if service.is_job else service.up_to_date
         state = "complete" if service.is_job else "running and up to date"
-        summary = f"{service.name}: {count} of {service.desired} tasks are {state}"
+        summary = f"{service.name}: {count} of {service.required} tasks are {state}"
         reason = self.find_obstacle() or ("the update is in progress" if service.updating else "")
         return f"{summary}: {reason}" if reason else summary
 

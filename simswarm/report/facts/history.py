@@ -13,7 +13,7 @@ Times are in nanoseconds. The `end` of an interval is None while it lasts.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Generic, Literal, NamedTuple, TypeAlias, TypeVar
@@ -21,6 +21,7 @@ from typing import Generic, Literal, NamedTuple, TypeAlias, TypeVar
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace import committed, consensus, containers, faults, gossip, nodes
 from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import DesiredCountChanged
 
 SecretRecord: TypeAlias = nodes.SecretDelivered | nodes.ConfigDelivered
 _Key = TypeVar("_Key")
@@ -199,11 +200,7 @@ class Impact:
 
 @dataclass(slots=True)
 class ServiceSeries:
-    """The healthy containers of one service over time, regardless of what the managers believed.
-
-    A global service is desired on each node that Swarm has given a task, until the node is drained,
-    removed or no longer eligible. A node that is down, or whose task has ended, is missing one.
-    """
+    """The healthy containers of one service over time, regardless of what the managers believed."""
 
     counts: list[ServiceCount] = field(default_factory=list)
     """The changes in order, at most one for each instant. Earlier ones count as at time 0."""
@@ -213,8 +210,7 @@ class ServiceSeries:
     It is never before the creation of the service, and None until either has happened.
     """
     _specs: list[committed.ServiceSpecChanged] = field(default_factory=list)
-    _desired_tasks: dict[str, str] = field(default_factory=dict)
-    """For a global service, the newest task of each node on which it is desired."""
+    _desired_if_global: int = 0
     _by_node: Counter[str] = field(default_factory=Counter)
     _by_image: Counter[str] = field(default_factory=Counter)
     _nodes_before: Mapping[str, int] = field(default_factory=dict)
@@ -233,8 +229,6 @@ class ServiceSeries:
     def on_spec(self, record: committed.ServiceSpecChanged) -> None:
         """Follow the creation, an update or the removal of the service."""
         self._specs.append(record)
-        if record.action == "remove":
-            self._desired_tasks.clear()
         self._add_count(record.t_ns)
 
     def start_impact(self, t: Instant) -> None:
@@ -249,26 +243,10 @@ class ServiceSeries:
         self._specs = [spec for spec in self._specs if spec.index <= index]
         self._add_count(t)
 
-    def on_global_task(
-        self, record: committed.TaskStateChanged, down_nodes: Collection[str]
-    ) -> None:
-        """Follow the nodes on which a global service is desired."""
-        node = record.assigned or ""
-        is_desired = record.desired in ("ready", "running")
-        if is_desired and record.previous is None:
-            self._desired_tasks[node] = record.task
-            self._add_count(record.t_ns)
-        elif self._desired_tasks.get(node) == record.task and node not in down_nodes:
-            # Only the constraint enforcer rejects a task that is already running.
-            is_evicted = record.previous == "running" and record.to == "rejected"
-            has_ended = record.to in ("complete", "failed", "rejected")
-            if is_evicted or not (is_desired or has_ended):
-                self.exclude_node(node, record.t_ns)
-
-    def exclude_node(self, node: str, t: Instant) -> None:
-        """Record that a global service is no longer desired on a node."""
-        if self._desired_tasks.pop(node, None):
-            self._add_count(t)
+    def on_desired_count(self, record: DesiredCountChanged) -> None:
+        """Follow the number of nodes on which a global service is desired."""
+        self._desired_if_global = record.desired
+        self._add_count(record.t_ns)
 
     def count_container(self, container: ContainerSpan, change: int, t: Instant) -> None:
         """Add a healthy container (`change` 1), or subtract one (`change` -1)."""
@@ -279,7 +257,7 @@ class ServiceSeries:
     def _add_count(self, t: Instant) -> None:
         match self.mode:
             case "global":
-                desired = len(self._desired_tasks)
+                desired = self._desired_if_global
             case "replicated":
                 desired = self._specs[-1].replicas or 0
             case _:
@@ -292,7 +270,7 @@ class ServiceSeries:
         healthy = self._by_image.total()
         self.counts.append(ServiceCount(t, healthy, desired, +self._by_image))
 
-        # A new global service has no task yet, which doesn't make it complete.
+        # The desired number of a new global service may follow its spec.
         is_complete = healthy >= desired and (desired > 0 or self.mode == "replicated")
         is_first_complete = is_complete and self.impact_start is None
         if is_first_complete:
@@ -345,8 +323,6 @@ class RunHistory:
         self._node_objects: dict[str, dict[str, int]] = {}
         """Node name → the ids of its objects, oldest first → the Raft index of their creation."""
         self._removed_node_objects: set[str] = set()
-        self._down_nodes: set[str] = set()
-        """The nodes that the managers have marked as down."""
         for record in records:
             self.on_record(record)
 
@@ -357,9 +333,8 @@ class RunHistory:
         if is_end_of_raft_member(record):
             self._end_role(record)
         match record:
-            case committed.TaskStateChanged():
-                if (series := self.services[record.service]).mode == "global":
-                    series.on_global_task(record, self._down_nodes)
+            case DesiredCountChanged():
+                self.services[record.service].on_desired_count(record)
             case containers.ContainerRecord():
                 self._on_container_record(record)
             case gossip.OverlayMembershipChanged() | gossip.ServiceRecordChanged():
@@ -403,11 +378,7 @@ class RunHistory:
                 self.outages[node] = record
             case faults.ProcessBooted() | faults.ProcessRestarted() | faults.ProcessResumed():
                 self.outages.pop(node, None)
-            case (
-                committed.NodeStateChanged()
-                | committed.NodeAvailabilityChanged()
-                | committed.NodeRemoved()
-            ):
+            case committed.NodeStateChanged() | committed.NodeRemoved():
                 self._on_node_record(record)
             case consensus.NewClusterForced():
                 self._discard_node_objects_after(record.index)
@@ -428,21 +399,12 @@ class RunHistory:
             case committed.NodeStateChanged(previous=None):
                 self._node_objects.setdefault(name, {})[record.id] = record.index
                 self.without_swarm.discard(name)
-        if self.is_about_old_node(record):
-            return
-        match record:
-            case committed.NodeRemoved() | committed.NodeAvailabilityChanged(to="drain"):
-                for series in self.services.values():
-                    series.exclude_node(name, record.t_ns)
-            case committed.NodeStateChanged(to="down"):
-                self._down_nodes.add(name)
+            case committed.NodeStateChanged(to="down") if not self.is_about_old_node(record):
                 starts = (fault.start for fault in self.active_faults.values())
                 lost_at = max(starts, default=record.t_ns)
                 for container in self.running.values():
                     if container.node == name:
                         container.lost_at = lost_at
-            case committed.NodeStateChanged(to="ready"):
-                self._down_nodes.discard(name)
 
     def _on_secret_record(
         self, record: SecretRecord | nodes.SecretRemoved | nodes.ConfigRemoved

@@ -29,7 +29,7 @@ from simswarm.scenario.copied_constraints import split_constraint
 from simswarm.swarm.agent.container import SECRETS_DIRECTORY
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.values import Labels, label, replace
-from simswarm.swarm.manager.orchestrator.tasks import SlotKey
+from simswarm.swarm.manager.orchestrator.tasks import SlotKey, can_node_keep_tasks
 from simswarm.swarm.manager.scheduler.nodeinfo import NodeInfo
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.networks import OVERLAY, Attachment, VirtualAddress, extract_service_name
@@ -78,6 +78,10 @@ class ServiceFacts:
     """Running tasks by image."""
     per_node: dict[str, int] = field(default_factory=dict)
     """Running tasks by node id."""
+    eligible: set[str] = field(default_factory=set)
+    """For a global service or job, the ids of the nodes on which it is desired."""
+    recorded_count: int | None = None
+    """For a global service, the number in its latest trace record `service.desired`."""
     wanted: int = 0
     """The number of tasks whose desired state is RUNNING or an earlier state."""
     pending: int = 0
@@ -110,9 +114,26 @@ class ServiceFacts:
 
     @property
     def desired(self) -> int:
-        """The desired number of tasks; for a job, the desired number of completions."""
+        """The desired tasks as in `docker service ls`; for a job, the desired completions.
+
+        For a global service, this falls when Swarm gives up on a task, and rises in a `start-first`
+        update. `required` does neither.
+        """
         count = get_desired_task_count(self.service.spec.mode)
         return self.wanted + self.completed if count is None else count
+
+    @property
+    def required(self) -> int:
+        """The number with which expectations and reports compare the healthy containers.
+
+        A global service that has lost its last eligible node is down, so it still requires one.
+        """
+        return max(len(self.eligible), 1) if self.is_global else self.desired
+
+    @property
+    def is_global(self) -> bool:
+        """True for a global service, but not for a global job."""
+        return isinstance(self.service.spec.mode, Global)
 
     @property
     def is_per_node(self) -> bool:
@@ -162,7 +183,9 @@ class ServiceFacts:
             return False
         if self.is_job:
             return self.wanted == 0 and self.completed >= self.desired
-        return self.up_to_date == self.desired and not self.updating
+        if self.up_to_date != self.desired or self.updating:
+            return False
+        return self.eligible <= self.per_node.keys()
 
     def is_current(self, task: Task) -> bool:
         """Return True if a task matches the service's current spec."""
@@ -225,6 +248,19 @@ class NodeFacts:
         return label(self.node.spec.labels, ZONE)
 
     def is_eligible(self, service: ServiceFacts) -> bool:
+        """Return True if a global service or job is desired on this node.
+
+        A node whose state is unknown, as after an election, keeps its task. So does a paused node,
+        but it gets no new one.
+        """
+        is_paused = self.node.spec.availability == Availability.PAUSE
+        return (
+            can_node_keep_tasks(self.node)
+            and (not is_paused or self.node.id in service.per_node)
+            and satisfies(service.service.spec.task.placement.constraints, self.node)
+        )
+
+    def accepts_new_task(self, service: ServiceFacts) -> bool:
         """Return True if the node is ready and active, and satisfies a service's constraints."""
         return (
             self.node.status.state == NodeState.READY
@@ -359,8 +395,7 @@ class CommittedState:
                 slots.setdefault((task.slot, node), []).append(task)
         if service.is_per_node:
             # A node that is down or drained is not expected to run a task.
-            nodes = self.nodes.values()
-            eligible = {facts.node.name for facts in nodes if facts.is_eligible(service)}
+            eligible = set(map(self.node_name, service.eligible))
             slots = {place: tasks for place, tasks in slots.items() if place[1] in eligible}
         return [tasks for _, tasks in sorted(slots.items())]
 
@@ -369,30 +404,12 @@ class CommittedState:
 
         The managers' own count leaves out the nodes whose task has ended and isn't restarted.
         """
-        if service.is_per_node:
-            return sum(facts.is_eligible(service) for facts in self.nodes.values())
-        return service.desired
+        return len(service.eligible) if service.is_per_node else service.desired
 
     def find_nodes_missing_task(self, service: ServiceFacts) -> list[str]:
-        """Return the nodes that should run a task of this global service and don't."""
-        return [] if service.may_end else self._find_nodes_without_task(service)
-
-    def describe_abandoned_nodes(self, service: ServiceFacts) -> str:
-        """Name the nodes on which a settled global service's task has ended permanently, if any."""
-        nodes = self._find_nodes_without_task(service)
-        if not (nodes and service.may_end and service.settled):
-            return ""
-        return f"{service.name} has no running task on {', '.join(nodes)}"
-
-    def _find_nodes_without_task(self, service: ServiceFacts) -> list[str]:
-        is_global = type(service.service.spec.mode) is Global
-        if not is_global or len(service.per_node) == len(self.nodes):
-            return []
-        return [
-            facts.node.name
-            for id, facts in self.nodes.items()
-            if id not in service.per_node and facts.is_eligible(service)
-        ]
+        """Return the eligible nodes on which no task of this global service runs."""
+        missing = service.eligible.difference(service.per_node)
+        return [facts.node.name for id, facts in self.nodes.items() if id in missing]
 
     def count_running_by_zone(self, service: ServiceFacts) -> dict[str, int]:
         """Return the number of a service's running tasks in each zone, including empty zones."""
@@ -478,6 +495,8 @@ class CommittedState:
             facts.service = service
         for task in facts.tasks.values():
             self._update_service_counters(facts, task, 1)
+        for id in self.nodes if facts.is_per_node else ():
+            self._update_eligibility(facts, id)
         state = format_update_state(service.update_status)
         if not is_rollback_overwritten(facts.update_outcome, state):
             facts.update_outcome = state
@@ -514,6 +533,15 @@ class CommittedState:
             self.not_ready.pop(node.id, None)
         else:
             self.not_ready[node.id] = facts
+        for service in self.services.values():
+            self._update_eligibility(service, node.id)
+
+    def _update_eligibility(self, service: ServiceFacts, node_id: str) -> None:
+        facts = self.nodes.get(node_id)
+        if service.is_per_node and facts is not None and facts.is_eligible(service):
+            service.eligible.add(node_id)
+        else:
+            service.eligible.discard(node_id)
 
     def _build_node_facts(self, node: Node) -> NodeFacts:
         """Return a new node with its tasks, which a restore brings back before the node."""
@@ -560,6 +588,7 @@ class CommittedState:
                 self._update_service_counters(service, task, 1)
             elif task.status.state < TaskState.RUNNING and task.spec == service.service.spec.task:
                 service.deleted_before_start[task.id] = task
+            self._update_eligibility(service, task.node_id)
         if old is None and not deleted:
             self.slot_names[self.slot_name(task)] = None
             container = task.spec.container

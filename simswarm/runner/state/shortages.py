@@ -72,7 +72,6 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
         for tasks in view.committed.list_slots(service)
         if is_slot_unserved(view, service, tasks[-1])
     ]
-    nodes = view.committed.nodes.values()
     parts = [] if view.has_working_leader() else ["there is no leader"]
     if idle:
         *earlier, newest = idle[0]
@@ -85,7 +84,7 @@ def _explain_shortage(view: ClusterView, service: ServiceFacts, causes: Mapping[
         if idle[1:]:
             others = plural(len(idle) - 1, "other task isn't", "other tasks aren't")
             parts.append(f"{others} running either")
-    elif service.is_per_node and not any(facts.is_eligible(service) for facts in nodes):
+    elif service.is_per_node and not service.eligible:
         parts.append("no ready, active node satisfies the service's constraints")
     elif service.is_per_node and service.is_job and not service.wanted:
         parts.append("Swarm doesn't run a global job on a node that becomes eligible later")

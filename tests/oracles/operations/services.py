@@ -64,7 +64,7 @@ class ServicesReachTheirReplicas(TaskGoalCheck):
                 continue
             for node_id, machine in machines.working.items():
                 slot = (id, 0, node_id)
-                if slot not in slots and self.view.committed.nodes[node_id].is_eligible(facts):
+                if slot not in slots and self.view.committed.nodes[node_id].accepts_new_task(facts):
                     missing = f"{facts.name} has no task on {machine.name}"
                     yield Goal(
                         (slot, version), self._explain_empty_slot(slot) or missing, time_needed

@@ -38,3 +38,53 @@ def test_only_a_failure_in_the_first_deploy_suggests_beginning_later(expectation
     (result,) = simswarm.run(f"{SCENARIO}expect:\n- {expectation}").expectations
     assert result.verdict == "fail"
     assert ("begin: converged" in result.message) == has_hint
+
+
+GLOBAL = """\
+simswarm: 1
+begin: converged
+cluster: {managers: %(managers)s, workers: 2}
+stack: {services: {agent: {image: agent, deploy: {mode: global, %(deploy)s}}}}
+events: [%(events)s]
+expect:
+  - availability: {service: agent, min: 100%%, during: %(during)s}
+  - converged: {after: 30s}
+until: 40s
+"""
+EXIT = "{at: 2s, container: {target: agent.w1, exit: 0}}"
+LABELLED = "placement: {constraints: [node.labels.off != yes]}"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("deploy", "events", "share", "convergence"),
+    [
+        ("restart_policy: {condition: none}", EXIT, 66.7, "fail"),
+        ("restart_policy: {condition: on-failure}", EXIT, 66.7, "fail"),
+        ("restart_policy: {max_attempts: 1}", f"{EXIT}, {EXIT.replace('2s', '15s')}", 66.7, "fail"),
+        ("restart_policy: {condition: none}", "{at: 2s, crash: w1}", 100, "pass"),
+        ("restart_policy: {condition: none}", "{at: 2s, drain: w1}", 100, "pass"),
+        ("", f"{{at: 1s, pause_node: w1}}, {EXIT}", 100, "pass"),
+        (LABELLED, "{at: 2s, docker: node update --label-add off=yes w1}", 100, "pass"),
+        ("placement: {constraints: [node.hostname == w1]}", "{at: 2s, crash: w1}", 0, "pass"),
+    ],
+)
+def test_a_global_service_is_desired_on_its_eligible_nodes(deploy, events, share, convergence):
+    keys = {"managers": 1, "deploy": deploy, "events": events, "during": "30s..end"}
+    minimum, converged = simswarm.run(GLOBAL % keys).expectations
+    assert (round(minimum.measured, 1), converged.verdict) == (share, convergence)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("event", "share"), [("pause_node: w2", 80), ("crash: {target: leader}", 60)], ids=str
+)
+def test_a_node_that_is_paused_or_unknown_is_still_eligible(event, share):
+    deploy = "restart_policy: {condition: none}"
+    events = f"{EXIT}, {{at: 3s, {event}}}"
+    run = simswarm.run(
+        GLOBAL % {"managers": 3, "deploy": deploy, "events": events, "during": "0s..end"}
+    )
+    counts = [record.desired for record in run.trace if record.kind == "service.desired"]
+    assert run.expectations[0].measured == share
+    assert counts == [5]

@@ -82,9 +82,8 @@ def test_the_verdict_and_the_note_name_the_node_that_a_global_service_has_left()
     deploy = "{mode: global, restart_policy: {condition: none}}"
     done = run(RESTART, "converged: {after: back}", deploy=deploy)
     (result,) = done.expectations
-    remark = "web has no running task on w2"
-    assert result.verdict == "pass"
-    assert remark in result.message
+    assert result.verdict == "fail"
+    assert "web is not running on w2" in result.message
     assert any(
         note.startswith("web is running ") and "w2" in note for note in done.result["warnings"]
     )

@@ -99,6 +99,16 @@ class UpdateStuck(TraceRecord, frozen=True, kw_only=True, tag="update.stuck"):
     state: TaskStateName
 
 
+class DesiredCountChanged(TraceRecord, frozen=True, kw_only=True, tag="service.desired"):
+    """A global service is created, or the number of its eligible nodes changes.
+
+    `desired` is that number, or 1 if there is no such node.
+    """
+
+    service: str
+    desired: int
+
+
 class ExpectationDecided(TraceRecord, frozen=True, kw_only=True, tag="expect"):
     """An expectation was decided."""
 
