@@ -392,7 +392,7 @@ class LeaderElectedChecker(EventuallyChecker):
 
 
 class UpdateStateChecker(EventuallyChecker):
-    """Checks that a service's first update since an event reaches a state by a deadline."""
+    """Checks that a service's update reaches the expected state by a deadline."""
 
     check: model.UpdateReaches
     _baseline: Instant | bool | None = False
@@ -403,10 +403,8 @@ class UpdateStateChecker(EventuallyChecker):
 
     _last_state: str | None = None
     """The state at the previous observation; None before the first."""
-    _ending = ""
-    """The state in which the expectation's update has ended, or that its rollback has reached."""
-    _is_superseded = False
-    """True once a later update has begun. Its states don't count."""
+    _failure = ""
+    """For `completed`, the state with which an update has failed. No later one makes up for it."""
     _cleared: tuple[str, Instant] | None = None
     """The last update state that a change to the service has cleared, and when."""
     _waits: Sequence[Wait] = ()
@@ -430,28 +428,27 @@ class UpdateStateChecker(EventuallyChecker):
             self._cleared = None
         elif self._last_state:
             self._cleared = self._last_state, now
-        if state and self._last_state not in (None, state) and self._is_after_event(now):
-            self._follow_update(state)
+        if self.check.state == "completed" and self._is_new_failure(state, now):
+            self._failure = state
         self._last_state = state
         self.observe_waits(now)
         super().observe(now)
 
-    def _is_after_event(self, now: Instant) -> bool:
-        """Return True after the event of `after`, without its delay, or else after the start."""
+    def _is_new_failure(self, state: str, now: Instant) -> bool:
+        """Return True if an update has just paused or begun to roll back, after the event."""
+        if not state.startswith(("paused", "rollback")) or self._last_state in (None, state):
+            return False
+        if self._last_state == "rollback_started" and not self._failure:
+            return False  # The rollback began before the event.
         after = self.check.after
         delay = after.delay if isinstance(after, AfterEvent) else 0
         return self.start is not None and now > self.start - delay
 
-    def _follow_update(self, state: str) -> None:
-        """Record that the update has ended in a new state, or that a later update has begun."""
-        if self._ending:
-            # A live run may miss the state `updating`.
-            self._is_superseded |= state in ("updating", "completed")
-            if not self._is_superseded:
-                self._ending = state
-        # A rollback that was under way at the event belongs to an earlier update.
-        elif state != "updating" and self._last_state != "rollback_started":
-            self._ending = state
+    @property
+    def _is_superseded(self) -> bool:
+        """True if the latest update status belongs to a later update than the failed one."""
+        latest = self._last_state if self._cleared is None else self._cleared[0]
+        return bool(self._failure) and latest in ("updating", "completed")
 
     def observe_waits(self, now: Instant) -> None:
         """Record what the update waits for, until it has reached the state."""
@@ -460,10 +457,9 @@ class UpdateStateChecker(EventuallyChecker):
 
     def on_deadline_missed(self, now: Instant) -> None:
         """Record the state that was found instead, and what the update is waiting for."""
-        if self._is_superseded:
-            self.cause = self._ending
-        else:
-            self.cause = "cleared" if self._cleared else self._last_state or "no update"
+        found = "cleared" if self._cleared else self._last_state or "no update"
+        self.cause = self._failure if self._is_superseded else found
+        if not self._is_superseded:
             self._waits = describe_waits(self._find_waits())
             self._deposals = self.view.deposals.list_since(self.start or 0)
         super().on_deadline_missed(now)
@@ -499,8 +495,7 @@ class UpdateStateChecker(EventuallyChecker):
     def describe_failure(self) -> str:
         """Return the current and the expected update state."""
         if self._is_superseded:
-            found = f"the update reached {self._ending}, and a later one doesn't count"
-            return f"{found}: not {self.check.state}"
+            return f"{self._failure} (a later update doesn't count) instead of {self.check.state}"
         if self._cleared is not None:
             state, at = self._cleared
             return (

@@ -311,8 +311,7 @@ def test_an_update_that_was_over_before_does_not_count(stage):
         ("updating rollback_started - updating completed", "completed", "release", "fail"),
         ("updating rollback_completed updating completed", "completed", "release + 25s", "fail"),
         ("updating paused completed", "completed", None, "fail"),
-        ("updating completed - updating paused", "paused", "release", "fail"),
-        ("updating paused updating rollback_completed", "rollback_completed", "release", "fail"),
+        ("updating completed - updating paused", "paused", None, "pass"),
         ("updating - updating completed", "completed", "release", "pass"),
         ("updating paused rollback_completed", "rollback_completed", "release", "pass"),
         ("updating completed rollback_completed", "rollback_completed", "release", "pass"),
@@ -325,7 +324,7 @@ def test_an_update_that_was_over_before_does_not_count(stage):
         ),
     ],
 )
-def test_only_the_first_update_since_the_event_counts(stage, states, expected, after, verdict):
+def test_no_later_update_completes_one_that_has_failed(stage, states, expected, after, verdict):
     stage.deploy(1)
     stage.expect(update={"service": "web", "state": expected} | ({"after": after} if after else {}))
     stage.view.event_times.fire("release", 0)
