@@ -3,6 +3,8 @@
 import pytest
 
 import simswarm
+from simswarm.swarm.model.objects import TaskState
+from tests.runner.expectations.harness import Stage
 
 LABELS = "nodes: {w1: {labels: {rack: a}}, w2: {labels: {rack: b}}}"
 
@@ -216,3 +218,14 @@ expect: [running: {service: web, exactly: 2, seen_by: managers, during: restored
 def test_an_exact_count_hides_no_other_bound(bound):
     with pytest.raises(simswarm.ScenarioError, match="'exactly' can't be combined"):
         check(f"running: {{service: web, exactly: 1, {bound}: 5}}")
+
+
+def test_the_engines_count_a_started_task_once_until_the_managers_learn_of_it():
+    stage = Stage()
+    stage.deploy(3)
+    stage.up(1, place=1)
+    stage.up(2, place=2)
+    stage.task(3, TaskState.STARTING, "n1")
+    stage.start(3, "w1")
+    spread = {"service": "web", "by": "node", "seen_by": "engines", "within": "1s"}
+    assert stage.expect(spread=spread).is_in_state()

@@ -85,3 +85,29 @@ def test_a_cluster_waits_for_the_replacement_of_a_task_that_is_cut_off():
     start = swarm.advance(until="converged")
     swarm.act(partition=[["w1"]])
     assert swarm.advance(until="converged") > start + 10
+
+
+def test_a_leftover_count_is_withdrawn_if_its_node_is_marked_down_while_it_boots():
+    run = simswarm.run("""
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 1, node: {boot: 60s}}
+stack: {services: {web: {image: "web:1", deploy: {placement: {constraints: [node.role==worker]}}}}}
+events: [{at: 1s, crash: m1, for: 1s}, {id: lost, at: 50s, crash: w1, for: 20s}]
+expect: [running: {service: web, exactly: 1, seen_by: managers, after: lost, within: 5s}]
+until: 105s
+""")
+    assert run.verdict == "fail"
+
+
+def test_a_later_fault_withdraws_no_pass_while_an_earlier_one_is_undetected():
+    run = simswarm.run("""
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack: {services: {web: {image: "web:1", deploy: {replicas: 2}}}}
+events: [{id: cut, at: 1s, partition: [[w1]]}, {at: 3s, crash: m1}]
+expect: [{eventually: nodes.m1.up, after: cut, within: 5s}]
+until: 10s
+""")
+    assert run.verdict == "pass"
