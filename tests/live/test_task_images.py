@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import io
 import sys
+import tarfile
 from contextlib import nullcontext
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, MagicMock, Mock
@@ -28,7 +30,12 @@ from simswarm.worlds.live.guest.commands import Image, Service, UseImages
 from simswarm.worlds.live.guest.images import Images, resolve_source_image
 from simswarm.worlds.live.guest.listening import parse_listening_sockets
 from simswarm.worlds.live.guest.roles import sample_lifecycle
-from simswarm.worlds.live.guest.stub_image import BUSYBOX, CHECK_INTERVAL, CHECK_TEST
+from simswarm.worlds.live.guest.stub_image import (
+    BUSYBOX,
+    CHECK_INTERVAL,
+    CHECK_TEST,
+    build_image_archive,
+)
 from simswarm.worlds.live.guest.watcher import parse_task_labels
 from simswarm.worlds.live.stub.role import Application, Callee
 from simswarm.worlds.live.traces import Observed
@@ -163,6 +170,13 @@ def test_only_an_engine_that_is_down_may_get_its_images_later(error, outcome, ru
     monkeypatch.setattr(Images, "update_engine", AsyncMock(side_effect=error))
     with outcome:
         run(Images(None).use(UseImages(())))
+
+
+def test_the_stub_archive_has_no_padding_that_the_engine_would_leave_unread():
+    packed = build_image_archive(b"runtime", [["/bin/app"]])
+    with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
+        assert "manifest.json" in archive.getnames()
+        assert packed[archive.offset :] == bytes(2 * tarfile.BLOCKSIZE)
 
 
 @pytest.mark.parametrize(

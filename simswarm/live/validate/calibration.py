@@ -255,14 +255,14 @@ def _calibrate_sigterm(image: _MeasuredImage) -> Iterator[Change]:
 def _calibrate_boot(scenario: Scenario, spans: Sequence[Span]) -> Iterator[Change]:
     """Yield the calibrated boot time.
 
-    Calibration never lowers a configured boot time, because hosts always wait at least that long.
+    Calibration never lowers the boot time, because hosts always wait at least that long.
     """
     cluster = scenario.cluster
     own = [name for name, settings in cluster.nodes.items() if settings.boot is not None]
     values = [span.seconds for span in spans if span.quantity == "boot" and span.node not in own]
-    configured = cluster.node.boot
-    if values and (configured is None or median(values) > configured / SECOND + TIMER.above):
-        before = _format_decimal_duration(DEFAULT_BOOT if configured is None else configured)
+    boot = DEFAULT_BOOT if cluster.node.boot is None else cluster.node.boot
+    if values and median(values) > boot / SECOND + TIMER.above:
+        before = _format_decimal_duration(boot)
         after = _format_decimal_duration(_round_to_unit(median(values), MILLISECOND))
         remark = "the median for host containers, which have no firmware or kernel to start"
         yield Change("cluster.node.boot", before, after, len(values), remark)

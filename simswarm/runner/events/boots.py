@@ -3,8 +3,7 @@
     off ──restart──> booting ──`boot` later──> up        only dockerd has ended ──restart──> up
      └───── crash ──────┘
 
-A real host takes time to boot, which is subtracted from the configured boot time. If the scenario
-sets no boot time, no delay is added.
+A real host takes time to boot, which is subtracted from the scenario's boot time.
 
 Invariant: all other components treat a booting machine as down.
 
@@ -45,10 +44,7 @@ class BootTracker:
 
     def _compute_boot_time(self, name: str) -> Duration:
         """Return a machine's expected boot time, from power-on until its node is up."""
-        own = self._world.expected_boot_duration
-        if own is None:
-            return self._cluster.boot_time(name)
-        return max(own, self._cluster.get_explicit_boot_time(name) or 0)
+        return max(self._world.expected_boot_duration or 0, self._cluster.boot_time(name))
 
     def delay(self, name: str) -> Duration:
         """Return the artificial boot delay: the boot time minus the time that a real host needs."""
@@ -82,7 +78,7 @@ class BootTracker:
         self.last_end = max(self.last_end, world.t + takes)
         world.observe(name, PowerSwitched(targets=(name,), on=True, takes=takes, due=world.t))
         delay = self.delay(name)
-        remaining = max(0, (self._cluster.get_explicit_boot_time(name) or 0) - delay)
+        remaining = max(0, self._cluster.boot_time(name) - delay)
         world.env.call_in(delay, self._on_booted, (name, self._count, remaining))
 
     def interrupt(self, name: str, crash: actions.Crash) -> None:

@@ -504,6 +504,8 @@ class CommittedState:
         self.service_names[service.spec.name] = None
         self.images[service.spec.task.container.image] = None
         self.secret_files.update(dict.fromkeys(facts.secrets_by_file))
+        # The secrets of Docker's own swarm aren't polled, so only the specs show their names.
+        self.secret_names.update(dict.fromkeys(facts.secrets_by_file.values()))
         for text in service.spec.task.placement.constraints:
             key, _, value = split_constraint(text)
             if key == "node.ip" or (key == "node.id" and value.lower() not in self.node_names):

@@ -593,12 +593,8 @@ class Cluster(FrozenModel):
 
     def boot_time(self, name: str) -> Duration:
         """Return the time from power-on until a node's dockerd responds."""
-        return _first_not_none(self.get_explicit_boot_time(name), DEFAULT_BOOT)
-
-    def get_explicit_boot_time(self, name: str) -> Duration | None:
-        """Return a node's boot time if the scenario sets it explicitly; otherwise return None."""
         own = self.nodes.get(name, _PLAIN_NODE).boot
-        return self.node.boot if own is None else own
+        return _first_not_none(own, self.node.boot, DEFAULT_BOOT)
 
     def _build_node_description(self, name: str, settings: NodeSettings) -> NodeDescription:
         cpus = _first_not_none(settings.cpus, self.node.cpus, DEFAULT_CPUS)

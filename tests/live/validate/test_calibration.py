@@ -93,8 +93,9 @@ def test_times_that_a_stub_image_emulated_are_not_measured(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_boot_time_that_the_hosts_have_waited_for_is_not_measured(tmp_path):
-    text = UPDATE.replace("workers: 1", "workers: 1, node: {boot: 8s}")
+@pytest.mark.parametrize("node", ["{boot: 8s}", "{}"])
+def test_a_boot_time_that_the_hosts_have_waited_for_is_not_measured(tmp_path, node):
+    text = UPDATE.replace("workers: 1", f"workers: 1, node: {node}")
     changes = calibrate(
         load_scenario(text), [saved(posing(text=text), tmp_path / "a.swrun")]
     ).changes

@@ -12,7 +12,7 @@ from simswarm.swarm.base.time import SECOND
 
 @pytest.mark.parametrize(
     ("node", "starts_after", "held_for"),
-    [({}, 0, 0), ({"boot": "0s"}, 0, 0), ({"boot": "2s"}, 0, 2), ({"boot": "10s"}, 7, 3)],
+    [({}, 2, 3), ({"boot": "0s"}, 0, 0), ({"boot": "2s"}, 0, 2), ({"boot": "10s"}, 7, 3)],
 )
 def test_a_host_that_needs_three_seconds_is_started_that_much_earlier(
     monkeypatch, node, starts_after, held_for

@@ -20,6 +20,7 @@ from simswarm.swarm.model.objects import (
     UpdateState,
     UpdateStatus,
 )
+from simswarm.swarm.model.secrets_configs import Reference
 from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, Replicated, ServiceSpec, TaskSpec
 from simswarm.swarm.store import Change, Created, Deleted, Updated
 
@@ -153,6 +154,12 @@ def test_a_task_that_a_restore_brings_back_has_its_old_times():
     history = [Created(running), Updated(stopped, running), Deleted(stopped)]
     undo = [Created(stopped), Updated(running, stopped)]
     assert facts_of(*history, *undo).times["t1"] == TaskTimes(created=10, started=10)
+
+
+def test_a_secret_that_a_service_uses_has_existed_even_if_it_was_never_polled():
+    container = ContainerSpec(IMAGES[0], secrets=(Reference("id", "new", file="value"),))
+    service = Service("s1", ServiceSpec("web", TaskSpec(container), Replicated(1)))
+    assert list(facts_of(Created(service)).secret_names) == ["new"]
 
 
 def test_zones_without_tasks_count_too():

@@ -25,7 +25,8 @@ from simswarm.worlds.live.guest.stub_image import RUNTIME, build_image_archive, 
 from simswarm.worlds.live.guest.subprocesses import run
 from simswarm.worlds.sim.machine.images import CannotCreate, CannotStart, Missing
 
-ATTEMPTS = 5
+ATTEMPTS = 2
+"""A fault can end the engine during a request; the second attempt then finds it down."""
 _INVALID_NAME = ("invalid reference format", "invalid tag format", "repository name")
 
 

@@ -129,7 +129,10 @@ def _build_tar_archive(files: Mapping[str, bytes]) -> bytes:
             else:
                 entry.size = len(paths[path])
                 archive.addfile(entry, io.BytesIO(paths[path]))
-    return packed.getvalue()
+        end = packed.tell() + 2 * tarfile.BLOCKSIZE
+    # dockerd doesn't read the padding after the two blocks that end an archive. A socket that is
+    # closed with unread data resets its peer, which can then lose the response.
+    return packed.getvalue()[:end]
 
 
 # ── the runtime ──────────────────────────────────────────────────────────────────────────────
