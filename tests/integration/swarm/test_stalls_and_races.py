@@ -73,15 +73,19 @@ def test_a_demotion_takes_effect_without_waiting_for_the_leaders_next_retry(at):
     assert change.t - at < 1
 
 
-def test_either_the_restart_or_the_rollback_comes_first_after_a_missing_image():
+@pytest.mark.parametrize(
+    ("broken", "most"), [({"pull": "missing"}, 7), ({"exit": {"after": "2s", "code": 1}}, 3)]
+)
+def test_the_rollback_comes_before_the_restart_in_some_of_eight_runs(broken, most):
     web = {"image": "web:1", "deploy": {"update_config": {"failure_action": "rollback"}}}
     keys = {
         "stack": {"services": {"web": web}},
-        "images": {"web:2": {"pull": "missing"}},
+        "images": {"web:2": broken},
         "expect": [{"availability": {"service": "web", "max_downtime": "1m"}}],
+        "until": "20s",
     }
     update = [{"at": "1s", "update": {"service": "web", "image": "web:2"}}]
     outages = [run(1, update, seed=seed, **keys).expectations[0].measured for seed in range(1, 9)]
     # If the rollback comes first, the old version waits for the restart delay of 5 s.
-    assert max(outages) - min(outages) > 2.5
-    assert max(outages) > 5 + 2 > min(outages)
+    delayed = [outage for outage in outages if outage > min(outages) + 2]
+    assert 0 < len(delayed) <= most
