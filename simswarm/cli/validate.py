@@ -302,7 +302,7 @@ def _print_next_commands(report: _Report, validation: Validation) -> None:
         command = format_command("simswarm", "validate", *report.base_arguments, *saved)
         print_detail(f"  evaluate    {command}", wrap=False)
     if validator.example is not None:
-        missed = [fact.column for fact in validation.differences if fact.decides]
+        missed = [fact.column for fact in validation.differences if fact.kind == "invariant"]
         for expectation in validation.expectations:
             missed += [
                 column for column, cell in expectation.real.items() if cell.predicted is False

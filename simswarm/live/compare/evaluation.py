@@ -69,8 +69,6 @@ class Row:
     """The range of the values over all seeds, formatted for display."""
     verdict: Verdict
     why: str = ""
-    drawn: tuple[Value | None, ...] = ()
-    """The simulated values, for all seeds."""
 
 
 @dataclass(frozen=True)
@@ -215,7 +213,7 @@ def _compare_fact(
             mismatches.append(f"run {number + 1}: {format_value(value)}")
     if mismatches:
         why = "; ".join(dict.fromkeys(mismatches))
-        return Row(phase, name, recorded, shown, "different", why, tuple(everything))
+        return Row(phase, name, recorded, shown, "different", why)
     is_identical = len(set(everything) | set(recorded)) == 1
     return Row(phase, name, recorded, shown, "equal" if is_identical else "inside")
 

@@ -31,8 +31,8 @@ def format_validation_report(validation: Validation, *, everything: bool) -> Ite
     if shown:
         yield from ("", "facts that differ")
     for fact in shown:
-        text = f"not evaluated, because {fact.doubt}: {fact.text}" if fact.doubt else fact.text
-        yield f"  {fact.column:<6}  {'NOT PREDICTED: ' if fact.decides else ''}{text}"
+        label = "NOT PREDICTED: " if fact.kind == "invariant" else ""
+        yield f"  {fact.column:<6}  {label}{fact.text}"
     if len(shown) < len(facts):
         yield f"  and {len(facts) - len(shown)} more (-v lists them)"
     if validation.unmet_premises:
@@ -51,10 +51,11 @@ def format_verdict(validation: Validation) -> str:
         counts += f", {found.count(value)} {words}" if value in found else ""
     if not found:
         counts = "the scenario has no expectations: add some under `expect`"
-    if deciding := sum(fact.decides for fact in validation.differences):
-        counts += f"; {plural(deciding, 'fact')} not predicted"
-    if doubtful := sum(bool(fact.doubt) for fact in validation.differences):
-        counts += f"; {plural(doubtful, 'timer')} missed, but not evaluated"
+    kinds = [fact.kind for fact in validation.differences]
+    if violations := kinds.count("invariant"):
+        counts += f"; {plural(violations, 'invariant violation')} not predicted"
+    if timers := kinds.count("timer"):
+        counts += f"; {plural(timers, 'timer')} {'differs' if timers == 1 else 'differ'}"
     if validation.unmet_premises:
         counts = f"parts of the scenario didn't go as written ({counts})"
     if validation.other_settings:

@@ -35,9 +35,9 @@ def find_likely_reasons(
 ) -> list[str]:
     """Return the likely causes of mispredictions, most likely first, and any machine faults."""
     missed = [prediction for prediction in predictions if prediction.predicted is False]
-    deciding = [fact for fact in facts if fact.decides]
+    violating_columns = {fact.column for fact in facts if fact.kind == "invariant"}
     reasons = list(_describe_disturbances(runs))
-    if not missed and not deciding:
+    if not missed and not violating_columns:
         return reasons
     # Delays are offered only for the misses that a permanently lost replica doesn't explain.
     observed = [run for run in runs if not run.lost]
@@ -52,8 +52,7 @@ def find_likely_reasons(
     times = _explain_timing_differences(
         samples, [run for run in observed if run.column in timed_columns]
     )
-    columns = {fact.column for fact in deciding}
-    columns |= {
+    columns = violating_columns | {
         name
         for prediction in missed
         for name, cell in prediction.real.items()
@@ -61,26 +60,27 @@ def find_likely_reasons(
     }
     deviations = _describe_scenario_deviations([run for run in runs if run.column in columns])
     # Overload can't explain a run that was too fast.
-    maybe_late = {fact.column for fact in deciding if not fact.is_early}
-    maybe_late |= {
+    maybe_late = violating_columns | {
         column
         for column, prediction in timed
         if not _is_too_fast(prediction.real[column], prediction)
     }
     reasons = [
-        *_explain_invariant_and_timer_differences(deciding),
         *_describe_lost_replicas(samples, [run for run in observed if run.column in columns]),
         *_describe_overload([run for run in runs if run.column in maybe_late]),
         *deviations,
         *times,
         *reasons,
     ]
+    if violating_columns:
+        reasons.insert(
+            0, "an invariant violation is a bug in simswarm or in Docker: please report it"
+        )
     reasons += _describe_borderline_limits(missed)
     reasons += _describe_docker_only_misses(missed, samples, observed, has_reasons=bool(reasons))
     return reasons or [
-        "no measured time explains the mismatch: rerun with --runs 3 to rule out random "
-        "variation, and "
-        "view the runs side by side"
+        "no time of a container or boot explains the mismatch: rerun with --runs 3 to rule out "
+        "random variation, and view the runs side by side"
     ]
 
 
@@ -155,16 +155,6 @@ def _list_calibration_differences(samples: Sequence[Sample], run: RealRun) -> It
         expected = _compute_median(simulated, span.quantity, span.image)
         if expected is not None and not NOTABLE.allows(span.seconds, expected, expected):
             yield span.seconds - expected
-
-
-def _explain_invariant_and_timer_differences(deciding: Sequence[Difference]) -> Iterator[str]:
-    if any(fact.kind == "invariant" for fact in deciding):
-        yield "an invariant violation is a bug in simswarm or in Docker: please report it"
-    for timer in dict.fromkeys(fact.timer for fact in deciding if fact.timer):
-        yield (
-            f"{timer} differs between the simulation and the real runs, which calibration can't "
-            "fix: if both had the same setting and the machine was idle, simswarm's model is wrong"
-        )
 
 
 def _find_lost_replicas(samples: Sequence[Sample], run: RealRun) -> frozenset[str]:

@@ -40,17 +40,13 @@ class Validation:
     def predicted(self) -> bool | None:
         """True if the simulation predicted the real runs, False if not, None if inconclusive.
 
-        Any misprediction makes it False. True requires at least one correctly predicted
-        expectation, matching settings, no unmet premise and no doubtful results.
+        A mispredicted expectation or invariant makes it False. True requires at least one correctly
+        predicted expectation, matching settings, no unmet premise and no doubtful results.
         """
         found = [expectation.predicted for expectation in self.expectations]
-        if False in found or any(fact.decides for fact in self.differences):
+        if False in found or any(fact.kind == "invariant" for fact in self.differences):
             return False
-        if (
-            self.other_settings
-            or self.unmet_premises
-            or any(fact.doubt for fact in self.differences)
-        ):
+        if self.other_settings or self.unmet_premises:
             return None
         cells = (cell for expectation in self.expectations for cell in expectation.real.values())
         return True if True in found and not any(cell.is_doubtful for cell in cells) else None

@@ -176,7 +176,7 @@ def test_other_settings_of_the_swarm_are_caught() -> None:
     differences = compare(read_recording(RECORDING), simulated).differences
     (down,) = [row for row in differences if row.name.what == "down after 'crash'"]
     assert down.name.subject == "swarm"
-    assert None not in down.drawn
+    assert down.simulated != "not seen"
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@ from simswarm.live.compare.evaluation import Row, _format_range, format_value
 from simswarm.live.compare.facts import Name, extract_facts
 from simswarm.live.compare.history import History, TaskChange, TaskHistory
 from simswarm.live.compare.phases import Phase
-from simswarm.live.validate.differences import _find_inconclusive_reason, _format_row
+from simswarm.live.validate.differences import _format_row
 
 WAIT = "replacement had to wait"
 
@@ -42,9 +42,3 @@ def test_a_restart_delay_is_measured_only_if_polling_can_see_its_end(changes, wa
     history = History("run", (), (old, new), (), (), (), frozenset(), end=10.0)
     facts = extract_facts(history, Phase("update", 0.0, 0.0, 10.0), 10.0)
     assert [value for name, value in facts.items() if name.what == WAIT] == waits
-
-
-@pytest.mark.parametrize(("seconds", "has_doubt"), [(0.01, False), (5.0, True)])
-def test_a_wait_that_fits_between_two_polls_may_be_missing(seconds, has_doubt):
-    row = Row("update", Name("web", WAIT, "timer"), (None,), "", "different", drawn=(seconds,) * 20)
-    assert bool(_find_inconclusive_reason(row)) == has_doubt

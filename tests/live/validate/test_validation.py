@@ -3,7 +3,6 @@
 import json
 import shlex
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -17,7 +16,7 @@ from simswarm.live import session
 from simswarm.live.compare.scenarios import compare_scenarios
 from simswarm.live.hosts.image import ImageBuildFailed
 from simswarm.live.validate import calibration, procedure
-from simswarm.live.validate.formatting import format_validation_report
+from simswarm.live.validate.formatting import format_validation_report, format_verdict
 from simswarm.live.validate.runs import RealRun, Sample, read_real_run, simulate_in_process
 from simswarm.live.validate.validation import Validation, build_simulated_scenario, evaluate
 from simswarm.runner.results.bundle import Bundle
@@ -25,6 +24,7 @@ from simswarm.scenario.grammar.durations import Fixed
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import Unavailable
+from simswarm.swarm.manager.dispatcher import sessions
 from tests.cli.bundles import edit_bundle
 from tests.live.validate.fabricated import IMAGE, OF_IMAGE, SCENARIO, posing, saved
 
@@ -102,44 +102,45 @@ def test_a_wrong_heartbeat_is_not_predicted(here):
     assert validated(runs).predicted is True
     found = validated(runs, **{"cluster.dispatcher_heartbeat": "4s"})
     assert [expectation.predicted for expectation in found.expectations] == [False, False, True]
-    assert "dispatcher_heartbeat" in found.reasons[0]
+    assert found.predicted is False
+
+
+@pytest.mark.slow
+def test_a_planted_fault_that_delays_a_recovery_is_not_predicted(here, capsys, monkeypatch):
+    posing("docker").save("a.swrun")
+    monkeypatch.setattr(sessions, "GRACE_MULTIPLIER", 3 * sessions.GRACE_MULTIPLIER)
+    assert run(["validate", "crash.yaml", "--bundle", "a.swrun", "--seeds", "20", "-j", "1"]) == 1
+    out = capsys.readouterr().out
+    # Every run passes, so only the measured times can reveal the fault.
+    assert "fail" not in out
+    assert "NOT PREDICTED  1 of 3 expectations predicted, 2 not predicted; 1 timer differs\n" in out
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "path", "value", "timer"),
     [
-        (LOOSE, "stack.services.web.deploy.restart_policy.delay", "4s", "restart delay"),
-        (LOOSE, "cluster.dispatcher_heartbeat", "4s", "heartbeat"),
-        (LOOSE, "cluster.dispatcher_heartbeat", "500ms", "heartbeat"),
-        (LEADER, "cluster.raft.election_tick", 20, "election timeout"),
+        (LOOSE, "stack.services.web.deploy.restart_policy.delay", "4s", "replacement had to wait"),
+        (LOOSE, "cluster.dispatcher_heartbeat", "4s", "down after 'crash'"),
+        (LOOSE, "cluster.dispatcher_heartbeat", "500ms", "down after 'crash'"),
+        (LEADER, "cluster.raft.election_tick", 20, "until there was a new leader"),
     ],
     ids=["restart delay", "long heartbeat", "short heartbeat", "election timeout"],
 )
-def test_loose_expectations_do_not_hide_a_wrong_timer(here, text, path, value, timer):
+def test_a_timer_that_differs_is_reported_but_does_not_decide(here, text, path, value, timer):
     found = validated([saved(posing(text=text), here / "a.swrun")], text, **{path: value})
-    assert (found.expectations[0].predicted, found.predicted) == (True, False)
-    assert timer in found.differences[0].timer
+    timers = "3 timers differ" if text == LEADER else "1 timer differs"
+    assert format_verdict(found) == f"PREDICTED  1 of 1 expectation predicted; {timers}"
+    assert timer in "\n".join(format_validation_report(found, everything=False))
+    assert found.reasons == []
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("real_heartbeat", "heartbeat", "faults", "doubt"),
-    [
-        ("4s", "2s", ((24.0, "a stall"),), "a machine fault affected the run"),
-        ("2s", "1m", (), "this delay occurred in no simulated run"),
-        ("2s", "8s", (), "this delay occurred with fewer than 20 seeds"),
-    ],
-    ids=["disturbed", "never simulated", "rarely simulated"],
-)
-def test_a_missed_timer_that_does_not_decide_leaves_a_doubt(
-    here, real_heartbeat, heartbeat, faults, doubt
-):
-    posed = posing(settings={"cluster.dispatcher_heartbeat": real_heartbeat}, text=LOOSE)
-    real = replace(saved(posed, here / "a.swrun"), faults=faults)
-    found = validated([real], LOOSE, **{"cluster.dispatcher_heartbeat": heartbeat})
-    assert (found.expectations[0].predicted, found.predicted) == (True, None)
-    assert found.differences[0].doubt == doubt
+def test_a_timer_that_never_fires_when_simulated_is_listed_first_and_leaves_no_doubt(here):
+    real = saved(posing(text=LOOSE), here / "a.swrun")
+    found = validated([real], LOOSE, **{"cluster.dispatcher_heartbeat": "1m"})
+    assert format_verdict(found) == "PREDICTED  1 of 1 expectation predicted; 3 timers differ"
+    assert found.differences[0].kind == "timer" != found.differences[-1].kind
 
 
 @pytest.mark.slow
@@ -352,7 +353,7 @@ def test_a_timer_may_be_late_only_within_its_tolerance(here):
     late = saved(posing("docker", {delay: "5s"}), here / "late.swrun")
     differences = validated([near, late]).differences
     waits = [fact for fact in differences if "replacement had to wait" in fact.text]
-    assert [(fact.column, fact.decides) for fact in waits] == [("docker", True)]
+    assert [(fact.column, fact.kind) for fact in waits] == [("docker", "timer")]
 
 
 @pytest.mark.slow
