@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -27,9 +27,7 @@ _PUNCTUATION = re.compile(r""""[^"]*"|'[^']*'|[][{},]""")
 _INTEGER_RANGE = re.compile(r"\d+\.\.\d+")
 
 
-def read_grid(
-    options: Sequence[str], scenario: Scenario, fixed: Container[str]
-) -> dict[str, list[str]]:
+def read_grid(options: Sequence[str], scenario: Scenario) -> dict[str, list[str]]:
     """Parse the `--grid` options into a mapping from each setting's path to its values.
 
     The values are in `--set` syntax.
@@ -37,7 +35,6 @@ def read_grid(
     Args:
         options: The arguments of all `--grid` options.
         scenario: The scenario whose settings are varied.
-        fixed: The paths that other options set.
 
     Raises:
         InvalidUsage: an option is malformed, or a path or value is given twice.
@@ -48,10 +45,8 @@ def read_grid(
         path, equals, text = map(str.strip, option.partition("="))
         if not path or not equals:
             raise InvalidUsage(f"--grid {option}: {_EXPECTED}")
-        if path in grid or path in fixed:
+        if path in grid:
             raise InvalidUsage(f"--grid {path}: this path is set twice; use one --grid for it")
-        if path == "seed":
-            raise InvalidUsage("--grid seed: use --seeds A..B to choose the seeds")
         grid[path] = _split_values(text)
         if "" in grid[path]:
             raise InvalidUsage(f"--grid {path}: a value is empty; {_EXPECTED}")

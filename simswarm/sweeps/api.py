@@ -111,8 +111,9 @@ def sweep(
         names,
         functions,
         chosen,
+        set,
     )
-    for note in planned.notes:
+    for note in (*planned.notes, *planned.conflicts):
         warnings.warn(note, stacklevel=2)
     with (
         create_process_pool(jobs, imports_main=False)
@@ -124,8 +125,12 @@ def sweep(
             if out is None
             else _run_in_directory(Path(out), planned, pool)
         )
+    idle = planned.describe_idle_paths(rows)
+    for note in idle:
+        warnings.warn(note, stacklevel=2)
     table = planned.build_table(rows)
-    return Table(scenario.name, planned.paths, planned.measures, table, scenario, planned.notes)
+    notes = (*planned.notes, *idle)
+    return Table(scenario.name, planned.paths, planned.measures, table, scenario, notes)
 
 
 def _run_sweep(planned: Plan, pool: Workers) -> list[Row]:

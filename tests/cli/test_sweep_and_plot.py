@@ -28,7 +28,7 @@ def project(tmp_path, monkeypatch):
 
 def test_grid_values_may_contain_commas():
     options = ["cluster.zones=[a,b], [a]", "title='x,y',z"]
-    assert read_grid(options, load_scenario(SLOW_PULL), ()) == {
+    assert read_grid(options, load_scenario(SLOW_PULL)) == {
         "cluster.zones": ["[a,b]", "[a]"],
         "title": ["'x,y'", "z"],
     }
@@ -44,7 +44,6 @@ def test_grid_values_may_contain_commas():
         ("cluster.managers=3,many", "many"),
         ("cluster.manager=3,5", "did you mean 'managers'"),
         ("cluster.managers=3 --grid cluster.managers=5", "set twice"),
-        ("cluster.managers=3 --set cluster.managers=5", "set twice"),
         ("seed=1,2", "--seeds"),
         ("env.DB_PASSWORD=hunter2,b", "secret"),
     ],

@@ -647,13 +647,8 @@ class _Loader:
                         )
                     )
                     break
-                if name := _find_secret_variable(path, value):
-                    message = (
-                        f"{name} seems to be a secret, and the sweep's results would reveal it"
-                    )
-                    hint = (
-                        "set the variable under `env` instead, or rename it if it is not a secret"
-                    )
+                if refusal := _explain_forbidden_grid_value(path, value):
+                    message, hint = refusal
                     problems.append(
                         self._read_document.problem("E172", message, where[:3], hint, key=True)
                     )
@@ -805,6 +800,18 @@ def _is_event_id(value: object) -> bool:
     except PydanticCustomError:
         return False
     return True
+
+
+def _explain_forbidden_grid_value(path: str, value: object) -> tuple[str, str] | None:
+    """Return a message and a hint if no grid may set this value, or None."""
+    if split_path(path) == ["seed"]:
+        return "a grid can't vary the seed", "choose the seeds with `seeds`, or --seeds A..B"
+    if name := _find_secret_variable(path, value):
+        return (
+            f"{name} seems to be a secret, and the sweep's results would reveal it",
+            "set the variable under `env` instead, or rename it if it is not a secret",
+        )
+    return None
 
 
 def _find_secret_variable(path: str, value: object) -> str | None:

@@ -74,8 +74,8 @@ EXPLANATIONS: dict[str, str] = {
     "expectations are selected by id or name: events.noise.link.loss.",
     "E171": "A sweep can measure only the kinds or names of its expectations, or a built-in "
     "metric.",
-    "E172": "A grid can't vary a variable that contains a secret, because journals and tables "
-    "would show its values.",
+    "E172": "A grid can't vary the seed, or a variable that contains a secret, which journals and "
+    "tables would show.",
     "E180": "No service has this name or alias, at the start or later. The keys of `applications` "
     "are the services' own names, with the prefix of a named stack.",
     "E181": "These services call each other in a cycle, so a request would never complete.",

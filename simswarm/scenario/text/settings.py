@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from simswarm.files.problems import ScenarioErrors, did_you_mean
@@ -110,6 +111,16 @@ def set_value_at_path(data: Any, path: str, value: Any) -> tuple[Any, Path]:
         SettingPathError: The path is malformed, or can't be resolved in the data.
     """
     return _set_nested_value(data, split_path(path), value, ())
+
+
+def resolve_path(data: Any, path: str) -> Path:
+    """Return the place in `data` that a path names, which is the same for all its spellings."""
+    segments = split_path(path)
+    # The last segments may lead into a short form, which has no keys yet.
+    for count in range(len(segments), 0, -1):
+        with suppress(SettingPathError):
+            return (*_set_nested_value(data, segments[:count], None, ())[1], *segments[count:])
+    return tuple(segments)
 
 
 def expand_value_at_path(data: Any, locked: Any, where: Path) -> Any:
