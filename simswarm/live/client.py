@@ -137,8 +137,7 @@ class LiveClient:
         return self.view.nodes if request.nodes is None else request.nodes
 
     def _is_up(self, node: str) -> bool:
-        host = self.world.hosts[node]
-        return host.up and not host.paused and self.view.truth.is_up(node)
+        return self.world.hosts[node].up and self.view.truth.is_up_or_paused(node)
 
     def list_entry_points(self, request: Request) -> list[Entry]:
         """Return the entry points from which the request can be sent, on nodes that are up."""

@@ -161,7 +161,7 @@ class LiveTraffic(TrafficRunner):
         flow = state.flow
         view = self._view
         if request is None:
-            is_up = flow.source in view.nodes and view.truth.is_up(flow.source)
+            is_up = flow.source in view.nodes and view.truth.is_up_or_paused(flow.source)
             if is_up and flow.via not in BY_PORT:
                 return f"a live client needs a container of the service's network on {flow.source}"
             return ""

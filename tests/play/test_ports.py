@@ -22,7 +22,7 @@ def test_a_container_of_docker_run_responds_without_an_event() -> None:
         ("true", "node2", 7),
         ("docker stop own", "node1", 7),
         ("sim partition node1", "node1", 28),
-        ("sim pause node1", "node1", 28),
+        ("sim pause node1", "node1", 0),
         ("sim crash node1", "node1", 28),
     ],
 )

@@ -26,7 +26,7 @@ from simswarm.swarm.base.trace.scenario import EventFired
 USAGES = {
     "crash": ("TARGET…", "cut the power of nodes, such as node2 or leader"),
     "restart": ("TARGET…", "boot crashed nodes"),
-    "pause": ("TARGET…", "freeze the processes of nodes"),
+    "pause": ("TARGET…", "freeze dockerd on nodes"),
     "resume": ("TARGET…", "let paused nodes continue"),
     "partition": ("A,B [C…]", "split the network; the remaining nodes form one more group"),
     "heal": ("[TARGET…]", "end all network faults, or those of some nodes"),

@@ -336,11 +336,53 @@ def test_requests_go_to_a_dead_entry_node_until_the_balancer_notices(balancer, e
 
 def test_the_balancer_takes_a_node_back_after_two_good_checks():
     flow = {"entry": "w2", "balancer": {"check": "1s", "failures": 1}, "timeout": "100ms"}
-    done = run({"web": WEB}, flow, events=[{"at": "2s", "pause": "w2", "for": "3s"}])
+    cut = {"at": "2s", "partition": {"groups": [["w2"]], "only": "overlay"}, "for": "3s"}
+    done = run({"web": WEB}, flow, events=[cut])
     changes = [record for record in done.trace.records("traffic.balancer") if record.t_ns > 0]
     assert [change.get("action") for change in changes] == ["drop", "restore"]
     assert 6 <= changes[1].t <= 7
-    assert causes(done) == {"w2 is frozen", "the load balancer has dropped all nodes"}
+    assert causes(done) == {
+        "no packets pass from w2 to w1",
+        "the load balancer has dropped all nodes",
+    }
+
+
+HANG = [{"at": "2s", "pause": "w1", "for": "2s"}]
+HUNG_LOOKUP = "dockerd on w1 answers no DNS lookups"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("via", ["host", "ingress"])
+@pytest.mark.parametrize("balancer", ["perfect", {"check": "500ms", "failures": 1}])
+def test_a_node_whose_dockerd_hangs_still_forwards_requests(via, balancer):
+    web = on("w1", ports=[{"target": 80, "published": 80, "mode": via}])
+    flow = {"via": via, "entry": "w1", "balancer": balancer, "timeout": "500ms"}
+    assert flow_of(run({"web": web}, flow, events=HANG, until="5s"))["failed"] == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("application", "expected"),
+    [
+        ({"calls": ["db"]}, {HUNG_LOOKUP}),
+        ({"calls": ["db"], "resolve": "once"}, set()),
+        ({"calls": [{"to": "db", "connections": "kept"}]}, set()),
+    ],
+)
+def test_a_hung_dockerd_blocks_only_the_calls_that_look_a_name_up(application, expected):
+    services = {"web": WEB, "db": on("w2")}
+    keys = {"applications": {"web": application}, "events": HANG, "until": "5s"}
+    assert causes(run(services, {"timeout": "500ms"}, **keys)) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["w1", "client"])
+@pytest.mark.parametrize(("timeout", "expected"), [("500ms", {HUNG_LOOKUP}), ("2500ms", set())])
+def test_a_client_beside_a_hung_dockerd_waits_for_its_lookup(source, timeout, expected):
+    flow = {"via": "vip", "from": source, "entry": None, "balancer": None, "timeout": timeout}
+    done = run({"web": on("w2"), "client": on("w1")}, flow, events=HANG, until="5s")
+    assert causes(done) == expected
+    assert expected or flow_of(done)["latency"]["p99"] > 1
 
 
 def test_a_client_that_tries_again_draws_another_entry():

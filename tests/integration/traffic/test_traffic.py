@@ -233,7 +233,7 @@ def test_limits_without_any_request_are_undecided():
 def test_downtime_counts_the_time_in_which_all_requests_fail():
     text = """
 traffic: [{to: web, rate: 20/s, entry: w1, balancer: perfect}]
-events: [{at: 10s, pause: w1, for: 3s}]
+events: [{at: 10s, crash: {target: w1, containers: stop}, for: 3s}]
 expect:
   - availability: {service: web, max_downtime: 2s, during: 8s..end}
   - availability: {service: web, max_downtime: 2s, during: 12s..end}

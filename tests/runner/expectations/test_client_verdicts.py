@@ -81,9 +81,9 @@ def test_requests_that_stay_on_their_node_do_not_hide_timeouts(limits, loss, ver
 
 @pytest.mark.parametrize(
     ("action", "flow", "verdict"),
-    [("crash", {}, "fail"), ("pause", {}, "fail"), ("crash", {"balancer": "perfect"}, "pass")],
+    [("crash", {}, "fail"), ("pause", {}, "pass"), ("crash", {"balancer": "perfect"}, "pass")],
 )
-def test_clients_notice_a_lost_entry_node(action, flow, verdict):
+def test_clients_notice_an_entry_node_without_power_but_not_its_hung_daemon(action, flow, verdict):
     traffic = [FLOW | {"entry": ["w1", "w2"]} | flow]
     found = judged(web("manager"), {action: "w1"}, {"failed_requests": 0}, traffic=traffic)
     assert found.verdict == verdict

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from ipaddress import IPv4Address
 from typing import Literal, Protocol
 
 from simswarm.play.program import Invocation
-from simswarm.play.programs.local.daemon_client import DaemonClient
 from simswarm.scenario.model import actions
 from simswarm.serve.endpoints.container_dns import UnknownLookup
+from simswarm.serve.endpoints.container_views import list_bound_ports
 from simswarm.serve.endpoints.network_views import get_endpoints
 from simswarm.serve.exec_shell import ExecShell
 from simswarm.serve.request import ApiRequest
@@ -63,7 +63,7 @@ class NodeSender:
         node = source if host in _LOCAL_HOSTS else session.addresses.find_node(host)
         if node is None:
             return RequestOutcome(error=UNKNOWN_HOST)
-        if publisher := await _find_publishing_container(self.invocation, node, port):
+        if publisher := _find_publishing_container(self.invocation, node, port):
             container, target = publisher
             return _connect_directly(node, container, container.config.name, target)
         return await session.send_request(
@@ -171,7 +171,7 @@ class TaskSender:
         return f"{config.service}.{config.task if len(twins) > 1 else config.slot or node}"
 
 
-async def _find_publishing_container(
+def _find_publishing_container(
     invocation: Invocation, node: str, port: int
 ) -> tuple[Container, int] | None:
     """Return the running container that publishes a TCP port on a node and belongs to no task.
@@ -182,14 +182,13 @@ async def _find_publishing_container(
     playground = invocation.playground
     view = playground.session.runner.state
     is_reachable = node == invocation.node or view.can_containers_communicate(invocation.node, node)
-    if not is_reachable or playground.engines.node(node) is None:
+    if not is_reachable or not playground.engines.hosts[node].up:
         return None
-    client = DaemonClient(replace(invocation, node=node))
-    for summary in await client.call("GET /containers/json"):
-        container = client.find_container(summary["Id"]).state
-        for item in () if container.config.task else summary["Ports"] or ():
-            if (item.get("PublicPort"), item["Type"]) == (port, "tcp"):
-                return container, item["PrivatePort"]
+    for container in playground.engines.state.daemons[node].containers.values():
+        state = container.state
+        for bound in list_bound_ports(container) if state.running and not state.config.task else ():
+            if (bound.published, bound.protocol) == (port, "tcp"):
+                return state, bound.target
     return None
 
 

@@ -77,6 +77,8 @@ MAX_WINDOW = 6 * 2**20
 """The maximum TCP window in bytes. Source: Linux (tcp_rmem)."""
 TRANSFER_STEP: Duration = 200 * MILLISECOND
 """The maximum interval at which a transfer checks its path for changes."""
+LOOKUP_STEP: Duration = 100 * MILLISECOND
+"""The interval at which a hanging DNS lookup checks whether dockerd has resumed."""
 DEADLINE_STEP: Duration = SECOND
 """The minimum interval at which an exchange checks its deadline.
 
@@ -501,10 +503,13 @@ class Exchange:
 
     def _open_connection(self) -> Script:
         """Open a connection, which takes one round trip unless packets are lost."""
+        entry = self._world.hosts[self.spec.node]
         for timeout in generate_backoff_timeouts(SYN_TIMEOUT):
-            if self._is_packet_delivered(
-                self.spec.obstacle or find_entry_failure_cause(self._world.hosts[self.spec.node])
-            ):
+            # The kernel forwards packets without dockerd, so only a DNS lookup has to wait for it.
+            while entry.paused and self._needs_lookup:
+                self._record_failure_cause(f"dockerd on {entry.name} answers no DNS lookups")
+                yield LOOKUP_STEP
+            if self._is_packet_delivered(self.spec.obstacle or find_entry_failure_cause(entry)):
                 tables = self._choose_route()
                 while is_virtual_ip_missing(tables, self._route):
                     yield from self._wait_for_virtual_ip(tables)
@@ -540,7 +545,7 @@ class Exchange:
         to = self.spec.to
         previous = self._route
         tables = self._servers.get_forwarding_tables(node)
-        needs_lookup = isinstance(to, Name) and not previous.network
+        needs_lookup = self._needs_lookup
         # The DNS server of containers is a part of dockerd.
         if tables is None or (needs_lookup and get_routing_tables(self._world.hosts[node]) is None):
             state = "shutting down" if self._world.is_stopping(node) else "out of the swarm"
@@ -701,6 +706,10 @@ class Exchange:
         elif not self._cause or self._connection is not None:
             self.set_wait_cause("the network is too slow")
         return not obstacle
+
+    @property
+    def _needs_lookup(self) -> bool:
+        return isinstance(self.spec.to, Name) and not self._route.network
 
     @property
     def _pool_key(self) -> tuple[str, str]:

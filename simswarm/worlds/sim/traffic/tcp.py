@@ -64,9 +64,7 @@ def is_blocked(link: Link) -> bool:
 
 def find_entry_failure_cause(host: Host) -> str:
     """Return the reason why an entry node can't handle requests, or an empty string if it can."""
-    if not host.port.powered:
-        return f"{host.name} is down"
-    return f"{host.name} is frozen" if host.paused else ""
+    return "" if host.port.powered else f"{host.name} is down"
 
 
 class Path:
