@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.bundles import BUNDLE, open_bundle, warn_if_not_repeatable
-from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_errors
+from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_errors, refuse_options
 from simswarm.cli.options import parse_time_option
 from simswarm.cli.running import get_exit_code, run_with_progress
 from simswarm.cli.state import print_detail, print_json, put, state, warn
@@ -55,6 +55,7 @@ def replay(
         )
     warn_if_not_repeatable(opened)
     if to is not None:
+        refuse_options("--to stops before the replay can be compared", {"--verify": verify})
         stop = parse_time_option(to, "--to")
         _print_swarm_state_at(load_bundle_scenario(opened, strategy), stop)
         _note_if_past_end(opened, stop)

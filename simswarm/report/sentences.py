@@ -61,7 +61,7 @@ def describe_crash(record: faults.ProcessCrashed) -> str:
 
 def _describe_link_extras(record: faults.LinkChanged) -> list[str]:
     """Describe a link fault's additional settings, such as bandwidth, MTU and loss bursts."""
-    parts = []
+    parts = [f"added latency of {quantiles}" for quantiles in record.quantiles or ()]
     if record.bandwidth:
         parts.append(f"{record.bandwidth} bytes per second")
     if record.burst:

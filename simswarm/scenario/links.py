@@ -35,8 +35,7 @@ def _apply_link_overrides(profile: LinkProfile, link: Link) -> LinkProfile:
         for name in ("loss", "duplicate", "reorder")
         if (value := getattr(link, name)) is not None
     }
-    if link.latency is not None:
-        overrides["latency"] = add_jitter(link.latency, link.jitter or 0)
+    overrides["latency"] = add_jitter(link.latency or profile.latency, link.jitter or 0)
     if link.bandwidth is not None:
         overrides["bandwidth"] = _bytes_per_second(link.bandwidth)
     return replace(profile, **overrides)
@@ -60,9 +59,10 @@ def convert_link_fault(link: FileLinkFault) -> LinkFault:
 
     The fault applies in addition to the link's normal profile.
 
-    A range of latencies becomes its midpoint with jitter; quantiles become the median with jitter.
+    A range of latencies becomes its midpoint with jitter. Quantiles take jitter as in `add_jitter`.
     """
     jitter = link.jitter or 0
+    quantiles: tuple[Quantiles, ...] = ()
     match link.latency:
         case None:
             latency = 0
@@ -72,8 +72,8 @@ def convert_link_fault(link: FileLinkFault) -> LinkFault:
             latency = (low + high) // 2
             jitter = jitter + (high - low) // 2
         case Quantiles(p50, p99):
-            latency = p50
-            jitter = jitter + min(p50, p99 - p50)
+            quantiles = (Quantiles(p50, p99 + jitter),)
+            latency = jitter = 0
     return LinkFault(
         latency=latency,
         jitter=jitter,
@@ -85,6 +85,7 @@ def convert_link_fault(link: FileLinkFault) -> LinkFault:
         hold=link.hold,
         mtu=link.mtu or 0,
         drop=link.drop or (),
+        quantiles=quantiles,
     )
 
 

@@ -26,7 +26,7 @@ from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.node.contacts import with_managers
 from simswarm.worlds.sim.calls import Calls, Machine, OnReply
 from simswarm.worlds.sim.digest import Checkpoint, Digest
-from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.distributions import MILLION, format_distribution
 from simswarm.worlds.sim.driver import Observer
 from simswarm.worlds.sim.fault_log import FaultLog
 from simswarm.worlds.sim.kernel import SimEnvironment
@@ -409,6 +409,7 @@ class World(ABC):
                 mtu=link.mtu or None,
                 drop=link.drop or None,
                 only=_omit_if_all(only),
+                quantiles=tuple(map(format_distribution, link.quantiles)) or None,
             ),
         )
         self._begin_network_fault(fault, _NetworkFault(faults.LinkChanged, (from_, to)))

@@ -265,6 +265,13 @@ def test_replay_to_a_moment_shows_the_state_there(cli):
     assert found["nodes"]["w1"]["up"] is False
 
 
+def test_replay_to_a_moment_cannot_verify(cli):
+    cli("run", "tiny.yaml", "-q")
+    code, _, err = cli("replay", "last", "--to", "12s", "--verify")
+    assert code == 2
+    assert "leave out --verify" in err
+
+
 @pytest.mark.slow
 def test_replay_to_a_moment_marks_the_tasks_of_a_lost_node(cli):
     cli("run", "tiny.yaml", "-q", "--until", "40s")

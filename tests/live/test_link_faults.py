@@ -10,12 +10,14 @@ import pytest
 
 from simswarm.live.hosts.links import Links, list_latency_probe_pairs
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
+from simswarm.worlds.live.faults import sample_datagram_delay
 from simswarm.worlds.live.guest.commands import IncomingFault
 from simswarm.worlds.live.guest.faults import build_relay_ruleset, build_ruleset
-from simswarm.worlds.live.guest.relay import ShapedLink, classify_packet
-from simswarm.worlds.sim.distributions import MILLION, Fixed
+from simswarm.worlds.live.guest.relay import ShapedLink, classify_packet, needs_relay
+from simswarm.worlds.sim.distributions import MILLION, Fixed, Quantiles
 from simswarm.worlds.sim.network.faults import LINK_KINDS, LinkFault, NetworkFaults
 from simswarm.worlds.sim.network.profiles import LinkProfile, lan, wan
 
@@ -125,6 +127,16 @@ def delays(fault: LinkFault, count: int) -> list[list[int]]:
 def test_jitter_is_around_the_latency():
     found = [one for (one,) in delays(LinkFault(latency=50, jitter=10), 1000)]
     assert (min(found), max(found)) == (40, 60)
+
+
+def test_the_relay_and_the_transport_sample_quantiles():
+    fault = LinkFault(quantiles=(Quantiles(1000, 50_000),))
+    entropy = Entropy(1)
+    relayed = [one for (one,) in delays(fault, 4000)]
+    sent = [sample_datagram_delay(fault, 1, entropy) for _ in range(4000)]
+    assert needs_relay(IncomingFault(1, "raft", fault))
+    for found in map(sorted, (relayed, sent)):
+        assert (found[2000], found[3960]) == pytest.approx((1000, 50_000), rel=0.3)
 
 
 def test_packets_are_duplicated_and_reordered():

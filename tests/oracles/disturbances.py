@@ -229,7 +229,8 @@ class Disturbances:
                 self._set_fault_active(SWARM, fault, is_on=True)
             case LinkChanged(fault=fault):
                 # on a slow link, one of Raft's calls may hold up the next until it times out
-                delay = SEND_TIMEOUT if record.latency or record.jitter or record.bandwidth else 0
+                is_slow = record.latency or record.jitter or record.quantiles or record.bandwidth
+                delay = SEND_TIMEOUT if is_slow else 0
                 self._set_fault_active(SWARM, fault, is_on=True, delay=delay)
                 if record.drop:
                     self._dropping.add(fault)

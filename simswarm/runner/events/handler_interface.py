@@ -18,6 +18,11 @@ from simswarm.runner.state.event_log import Command
 from simswarm.runner.state.events import format_occurrence_id
 from simswarm.scenario.model import Event
 
+ZERO_ENDS_NO_FAULT = (
+    "faults add up, so a fault without any effect doesn't end the active one: "
+    "give that event a `for`, or end a network fault with `heal`"
+)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Occurrence:

@@ -140,9 +140,7 @@ class _OutageFinder:
         start = self._find_firing_time(event) or 0
         action = event.action
         loses_disk = isinstance(action, actions.Crash) and action.lose == "disk"
-        loses_disk = loses_disk or (
-            isinstance(action, actions.DiskFault) and action.corrupt is not None
-        )
+        loses_disk = loses_disk or (isinstance(action, actions.DiskFault) and bool(action.corrupt))
         end = FOREVER if loses_disk else self._find_end_time(event, start)
         if isinstance(action, actions.Crash) and action.stops_machine:
             end = min(FOREVER, end + self._boot)
@@ -217,7 +215,7 @@ class _OutageFinder:
                 includes_manager = self._resolve_managers(targets) != ManagerSet(())
                 return ManagerSet((), 1 if includes_manager else 0)
             case actions.DiskFault(target=targets):
-                mild = not (action.full or action.error or action.corrupt is not None)
+                mild = not (action.full or action.error or action.corrupt)
                 return ManagerSet(()) if mild else self._resolve_managers(targets)
             case actions.Partition(groups=groups):
                 return self._find_partitioned_managers(groups)

@@ -249,6 +249,10 @@ class EventLog:
         is_optional = firing.event.may_fail and firing.event.every is None
         return firing.refusal or ("" if is_optional else firing.idle)
 
+    def was_idle(self, occurrence: str | None) -> bool:
+        """Return True if an occurrence found nothing to do, such as a crash of a crashed node."""
+        return occurrence in self._occurrences and bool(self._occurrences[occurrence].idle)
+
     def was_refused(self, occurrence: str) -> bool:
         """Return True if an occurrence changed nothing because its commands were refused."""
         return occurrence in self._occurrences and bool(self._occurrences[occurrence].refusal)

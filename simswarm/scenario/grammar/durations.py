@@ -71,6 +71,8 @@ class TimeRange(Value, frozen=True):
 
 
 Distribution: TypeAlias = Fixed | Uniform | Quantiles
+ALWAYS_ZERO = (Fixed(0), Uniform(0, 0))
+"""The distributions whose only value is 0."""
 
 
 def parse_distribution(value: object) -> Distribution:

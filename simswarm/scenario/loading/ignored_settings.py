@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.files.problems import Problem
-from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.loading.reading import Reading
-from simswarm.swarm.base.values import label
 from simswarm.swarm.model.constraints import parse_label_key
 
 
@@ -28,7 +26,7 @@ def lint_ignored_settings(reading: Reading) -> Iterator[Problem]:
                     hint = "only the default strategy obeys placement preferences"
                     yield stack.document.problem("W228", message, (*path, index), hint)
     if cluster.between_zones is not None:
-        zones = {label(node.spec.labels, "zone") for node in build_scheduler_nodes(cluster)}
+        zones = {machine.zone for machine in cluster.machines}
         if len(zones - {None}) < 2:
             message = "'between_zones' has no effect, because the nodes aren't in several zones"
             path = ("cluster", "between_zones")

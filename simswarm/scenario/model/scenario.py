@@ -9,10 +9,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Annotated, Any, Literal, Self
 
-from pydantic import ConfigDict, Field
+from pydantic import ConfigDict, Field, model_validator
 
 from simswarm.files.yamltext import Document
-from simswarm.scenario.grammar.durations import LONGEST_RUN, Span, TimeRangeField
+from simswarm.scenario.grammar.durations import ALWAYS_ZERO, LONGEST_RUN, Span, TimeRangeField
 from simswarm.scenario.grammar.durations import Spread as DurationDistribution
 from simswarm.scenario.grammar.forms import (
     CustomSyntax,
@@ -87,6 +87,13 @@ class Nemesis(FrozenModel):
     """Leave a majority of the managers up and connected."""
     drawn: Flag = False
     """True if the faults have already been generated as events: `nemesis-1` and so on."""
+
+    @model_validator(mode="after")
+    def _check_interval(self) -> Self:
+        if self.every in ALWAYS_ZERO:
+            message = "the interval between faults must be longer than 0s"
+            raise invalid("E105", message, "such as every: 8s..15s", key="every")
+        return self
 
 
 class Sweep(FrozenModel):

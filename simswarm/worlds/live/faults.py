@@ -15,8 +15,8 @@ from __future__ import annotations
 from simswarm.swarm.base.effects import Address
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.worlds.sim.distributions import MILLION
-from simswarm.worlds.sim.network.faults import LinkFault
+from simswarm.worlds.sim.distributions import MILLION, U32
+from simswarm.worlds.sim.network.faults import LinkFault, list_added_latencies
 from simswarm.worlds.sim.network.streams import RTO, RTO_MAX
 
 LinkTable = tuple[tuple[Address, LinkFault], ...]
@@ -36,12 +36,10 @@ def sample_stream_delay(fault: LinkFault, size: int, entropy: Entropy) -> Durati
 
 def sample_datagram_delay(fault: LinkFault, size: int, entropy: Entropy) -> Duration:
     """Return the delay from latency, jitter (uniform, ±) and bandwidth."""
-    delay = fault.latency
-    if fault.jitter:
-        delay += entropy.integer(-fault.jitter, fault.jitter)
+    delay = sum(added.at(entropy.integer(0, U32 - 1)) for added in list_added_latencies(fault))
     if fault.bandwidth:
         delay += size * SECOND // fault.bandwidth
-    return max(delay, 0)
+    return delay
 
 
 def draw_datagram_copies(fault: LinkFault, entropy: Entropy) -> int:

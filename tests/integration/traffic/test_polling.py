@@ -397,3 +397,21 @@ def test_a_live_run_rejects_a_random_network(backend: dict[str, Any], is_rejecte
 )
 def test_constraints_combine_label_tests(expression: str, expected: bool) -> None:
     assert matches_constraints(expression, {"a": "1", "b": "2"}) == expected
+
+
+@pytest.mark.slow
+def test_any_polling_proxy_takes_addresses_on_the_network_that_resolve_names():
+    scenario = """simswarm: 1
+seed: 1
+begin: converged
+until: 10s
+cluster: {managers: 1, workers: 1}
+stack:
+  networks: {front: {}, back: {}}
+  services:
+    proxy: {image: "proxy:1", ports: ["80:80"], networks: [front]}
+    web: {image: "web:1", networks: [front, back], deploy: {replicas: 2}}
+applications: {proxy: {resolve: {every: 1s, network: front}}}
+traffic: [{to: web, through: proxy, rate: 5/s, timeout: 500ms}]
+"""
+    assert measure(load_locked(scenario)) == "none"

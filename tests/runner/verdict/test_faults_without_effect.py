@@ -10,6 +10,7 @@ import simswarm
 from simswarm.runner.cluster import Cluster
 from simswarm.scenario.model import Event
 from simswarm.serve.session import MANUAL, Session, load_served_scenario
+from simswarm.swarm.base.trace.faults import DiskChanged
 
 HEAD = """simswarm: 1
 cluster: {managers: 1, workers: 1, network: perfect}
@@ -157,3 +158,86 @@ def test_a_fault_that_the_end_of_an_earlier_one_cuts_short_is_missed(verb, durat
         "until: 10s\n"
     )
     assert run.verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("fault", "zero"),
+    [
+        ("link: {from: w1, loss: 100%}", "link: {from: w1, loss: 0%}"),
+        ("link: {from: w1, loss: 5%, burst: 3}", "link: {loss: 0%, burst: 3}"),
+        ("link: {from: w1, hold: true}", "link: {from: w1, hold: false}"),
+        ("link: {latency: {p50: 1ms, p99: 9ms}}", "link: {to: m1, latency: 0s}"),
+        ("partition: [[w1]]", "link: {from: w1, loss: 0%}"),
+        ("disk: {target: w1, full: true}", "disk: {target: w1, full: false}"),
+        ("disk: {target: w1, slow: 5ms}", "disk: {target: all, slow: 0s}"),
+        ("memory: {target: w1, used: 1g}", "memory: {target: w1, used: 0}"),
+        ("clock: {target: w1, skew: 1s}", "clock: {target: w1, skew: 0s}"),
+    ],
+)
+@pytest.mark.slow
+def test_a_zero_on_top_of_an_active_fault_is_a_failed_event(fault, zero):
+    undecided = run(f"{{at: 1s, {fault}}}", f"{{at: 3s, {zero}}}")
+    (premise,) = undecided.unmet_premises
+    assert (undecided.verdict, premise.event) == ("undecided", 1)
+    assert "`heal`" in premise.message
+    assert "`for`" in premise.message
+    assert run(f"{{at: 1s, {fault}, for: 1s}}", f"{{at: 3s, {zero}}}").verdict == "pass"
+
+
+@pytest.mark.parametrize(
+    ("first", "second"),
+    [
+        ("link: {loss: 0%}", "link: {latency: 0s}"),
+        ("link: {from: w1, to: m1, loss: 9%}", "link: {from: w2, to: m1, loss: 0%}"),
+        ("disk: {target: w1, slow: 0s}", "disk: {target: w1, error: 0%}"),
+        ("disk: {target: w1, full: true}", "disk: {target: w2, full: false}"),
+        ("memory: {target: w1, used: 1g}", "disk: {target: w1, full: false}"),
+        ("clock: {target: w1, drift: 100ppm}", "clock: {target: w1, drift: 0ppm}"),
+    ],
+)
+@pytest.mark.slow
+def test_a_zero_is_accepted_unless_it_leaves_a_fault_in_place(first, second):
+    text = f"{HEAD}events: [{{at: 1s, {first}}}, {{at: 3s, {second}}}]"
+    assert simswarm.run(text.replace("workers: 1", "workers: 2")).verdict == "pass"
+
+
+def test_corrupting_0_percent_of_a_log_leaves_its_manager_intact():
+    baseline = run("{at: 1s, disk: {target: m1, corrupt: 0%}}")
+    assert baseline.verdict == "pass"
+    assert not any(isinstance(record, DiskChanged) for record in baseline.trace)
+
+
+@pytest.mark.parametrize(
+    ("nemesis", "events"),
+    [
+        ("between: 1s..5s, every: 30s, for: 1s", ""),
+        ("between: 1s..5s, every: 1s, for: 0s", ""),
+        ("between: 1s..60s, every: 10s, for: 1s", ""),
+        # Only w1 may fail, and it is down already.
+        ("between: 1s..5s, every: 3s, for: 1s, pick: pause", "{at: 1s, crash: w1}"),
+        ("between: 1s..5s, every: 3s, for: 1s, pick: pause", "{at: 1s, pause: w1, for: 4500ms}"),
+    ],
+)
+@pytest.mark.slow
+def test_a_nemesis_without_an_effective_fault_leaves_a_run_undecided(nemesis, events):
+    undecided = simswarm.run(f"{HEAD}nemesis: {{{nemesis}}}\nevents: [{events}]", seed=1)
+    (premise,) = undecided.unmet_premises
+    assert (undecided.verdict, premise.name) == ("undecided", "nemesis")
+
+
+@pytest.mark.parametrize(
+    ("flow", "reason"),
+    [
+        ("to: wbe, rate: 5/s", "no service matched 'wbe'"),
+        ("to: web, through: late, rate: 5/s", "proxy late didn't exist"),
+        ("to: web, from: late, rate: 5/s", "client late wasn't running"),
+        ("to: web, rate: 1/h", "before its first request"),
+    ],
+)
+@pytest.mark.slow
+def test_a_flow_that_sent_no_request_leaves_a_run_undecided(flow, reason):
+    never = "{at: 1h, docker: 'service create --name late -p 81:80 web:1', may_fail: true}"
+    undecided = simswarm.run(f"{HEAD}traffic: [{{name: it, {flow}}}]\nevents: [{never}]", seed=1)
+    (premise,) = undecided.unmet_premises
+    assert (undecided.verdict, premise.name) == ("undecided", "flow 'it'")
+    assert reason in premise.message

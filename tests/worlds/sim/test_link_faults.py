@@ -6,6 +6,8 @@ from itertools import groupby, pairwise
 
 import pytest
 
+from simswarm.scenario.links import convert_link_fault
+from simswarm.scenario.model import actions
 from simswarm.swarm.base.effects import Channel
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND
@@ -51,6 +53,13 @@ def test_latency_and_jitter_are_added_evenly_around():
     assert 20 * MILLISECOND <= min(found) < 21 * MILLISECOND
     assert 139 * MILLISECOND < max(found) <= 140 * MILLISECOND
     assert abs(sum(found) / COUNT - 80 * MILLISECOND) < 2 * MILLISECOND
+
+
+def test_a_latency_given_as_quantiles_has_these_quantiles():
+    written = actions.LinkFault.model_validate({"latency": {"p50": "20ms", "p99": "500ms"}})
+    found = sorted(delays(fed(convert_link_fault(written))[0]))
+    assert found[COUNT // 2] == pytest.approx(20 * MILLISECOND, rel=0.1)
+    assert found[COUNT * 99 // 100] == pytest.approx(500 * MILLISECOND, rel=0.25)
 
 
 @pytest.mark.parametrize("loss", [1_000, 50_000, 300_000])

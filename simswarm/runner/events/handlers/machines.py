@@ -23,6 +23,7 @@ from typing import Any, TypeAlias, assert_never
 from simswarm.runner.bootstrap import PPB_PER_PPM
 from simswarm.runner.events.event_targets import EventTargets
 from simswarm.runner.events.handler_interface import (
+    ZERO_ENDS_NO_FAULT,
     AppliedAction,
     NoEffect,
     Occurrence,
@@ -30,6 +31,7 @@ from simswarm.runner.events.handler_interface import (
 )
 from simswarm.runner.events.power import MachinePower
 from simswarm.runner.state.view import ClusterView
+from simswarm.scenario.grammar.durations import ALWAYS_ZERO
 from simswarm.scenario.grammar.quantities import WHOLE
 from simswarm.scenario.model import Event, Machine, actions
 from simswarm.worlds.sim.distributions import Fixed
@@ -61,9 +63,12 @@ class MachineHandler:
         nodes, missed = self._targets.resolve(occurrence, action.target)
         remarks = self._targets.describe_missing(occurrence, action.target, nodes)
         has_effect = bool(nodes)
+        if _is_zero(action) and self._faults.has_fault_like(action, nodes):
+            remarks.append(ZERO_ENDS_NO_FAULT)
+            has_effect = False
         match action:
             case actions.DiskFault():
-                if action.corrupt is not None:
+                if action.corrupt:
                     workers = [name for name in nodes if name not in self._view.members]
                     if workers:
                         remarks.append(f"{' and '.join(workers)} has no Raft log to corrupt")
@@ -94,7 +99,7 @@ class MachineHandler:
         if action.corrupt is None:
             return AppliedAction(nodes=nodes, undo=undo, pending=self._expect_return(nodes))
         world = as_simulated(self._world)
-        managers = [name for name in nodes if name in self._view.members]
+        managers = [name for name in nodes if name in self._view.members] if action.corrupt else []
         failures = []
         for name in managers:
             corrupted_records = world.damage_disk(name, action.corrupt, LOG_DIRECTORIES)
@@ -189,6 +194,13 @@ class MachineFaults:
         times = (self._get_newest_fault_setting(name, "service_time", 0) for name in nodes)
         return bool(fault.service_time) and fault.service_time in times
 
+    def has_fault_like(self, fault: MachineFault, nodes: Sequence[str]) -> bool:
+        """Return True if another fault of the same kind has an effect on any of the nodes."""
+        return any(
+            type(other) is type(fault) and not _is_zero(other) and set(targets) & set(nodes)
+            for targets, other in self._faults.values()
+        )
+
     def has_healthy_disk(self, name: str) -> bool:
         """Return True if this node's disk has no active fault."""
         return not self._get_disk_faults(name)
@@ -268,6 +280,20 @@ class MachineFaults:
                         )
                 case _:
                     assert_never(fault)
+
+
+def _is_zero(fault: MachineFault) -> bool:
+    """Return True if a fault adds nothing to earlier faults, and replaces none of their values."""
+    match fault:
+        case actions.DiskFault():
+            is_slow = fault.slow is not None and fault.slow not in ALWAYS_ZERO
+            return not (is_slow or fault.full or fault.error or fault.corrupt)
+        case actions.MemoryFault():
+            return not fault.used
+        case actions.ClockFault():
+            return not (fault.skew or fault.jump) and fault.drift is None and fault.late is None
+        case actions.Slow():
+            return False
 
 
 def _has_duration(fault: actions.DiskFault) -> bool:

@@ -5,14 +5,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import combinations, product
 from typing import NamedTuple, TypeAlias, assert_never
 
 from simswarm.runner.events.event_targets import EventTargets
 from simswarm.runner.events.handler_interface import (
+    ZERO_ENDS_NO_FAULT,
     AppliedAction,
     NoEffect,
     Occurrence,
@@ -178,7 +179,12 @@ class NetworkHandler:
             self._world.set_link(*ends, convert_link_fault(action), oneway=action.oneway, only=only)
             for ends in links
         ]
-        return self._track_faults(event, faults, links)
+        applied = self._track_faults(event, faults, links)
+        if _is_zero(event):
+            real = [id for id, cause in self._faults.items() if not _is_zero(cause)]
+            if any(self._has_fault_between(*ends, real) for ends in links):
+                return replace(applied, failures=[ZERO_ENDS_NO_FAULT])
+        return applied
 
     def _track_faults(
         self, event: Event, faults: Sequence[FaultID], affected: Sequence[Sides]
@@ -216,7 +222,7 @@ class NetworkHandler:
         cut = self._resolve_groups(occurrence, groups)
         affected = [cut.sides, *cut.links]
         pairs = (pair for sides in affected for pair in combinations(sides, 2))
-        has_fault = any(self._has_fault_between(*pair) for pair in pairs)
+        has_fault = any(self._has_fault_between(*pair, self._faults) for pair in pairs)
         return PreparedAction(
             text=f"heal {_format_sides(cut.sides)}",
             remarks=[] if has_fault else [NOTHING_TO_HEAL],
@@ -243,7 +249,7 @@ class NetworkHandler:
                 apply=self._heal_all,
             )
         everything = (*self._view.nodes, *topology.racks, *topology.switches)
-        has_fault = self._has_fault_between(names, everything)
+        has_fault = self._has_fault_between(names, everything, self._faults)
         return PreparedAction(
             targets=names,
             remarks=remarks if has_fault else [*remarks, NOTHING_TO_HEAL],
@@ -252,11 +258,13 @@ class NetworkHandler:
             apply=partial(self._heal_nodes, names),
         )
 
-    def _has_fault_between(self, first: Sequence[str], second: Sequence[str]) -> bool:
-        """Return True if a network fault affects a link between two groups of nodes or switches."""
+    def _has_fault_between(
+        self, first: Sequence[str], second: Sequence[str], faults: Iterable[FaultID]
+    ) -> bool:
+        """Return True if one of `faults` affects a link between two groups of nodes or switches."""
         return any(
             self._world.is_fault_active(id, ends)
-            for id in self._faults
+            for id in faults
             for ends in product(first, second)
             if ends[0] != ends[1]
         )
@@ -280,6 +288,12 @@ class NetworkHandler:
         self._faults.clear()
         self._world.heal()
         return AppliedAction()
+
+
+def _is_zero(event: Event) -> bool:
+    """Return True if an event is a link fault without any effect, such as `loss: 0%`."""
+    link = event.link
+    return link is not None and convert_link_fault(link) == LinkFault(burst=link.burst or 0)
 
 
 def _format_sides(sides: Sides) -> str:

@@ -68,6 +68,7 @@ class LinkChanged(TraceRecord, frozen=True, kw_only=True, tag="network.link"):
     mtu: Bytes | None = None
     drop: tuple[str, ...] | None = None
     only: tuple[LinkKind, ...] | None = None
+    quantiles: tuple[str, ...] | None = None
 
 
 class NetworkHealed(TraceRecord, frozen=True, kw_only=True, tag="network.heal"):

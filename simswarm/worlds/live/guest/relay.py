@@ -18,7 +18,8 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace.faults import LinkKind
 from simswarm.worlds.live.guest.commands import IncomingFault
 from simswarm.worlds.live.guest.lan import KIND_OF_PORT, OTHER_KIND, TUNNEL_PORT
-from simswarm.worlds.sim.distributions import MILLION, build_uniform_distribution, sampler
+from simswarm.worlds.sim.distributions import MILLION, sampler
+from simswarm.worlds.sim.network.faults import list_added_latencies
 
 RELAY_PORT = 14790
 SENDER_OFFSET = 18
@@ -39,7 +40,7 @@ _BUFFER_BYTES = 4 * 1024 * 1024
 def needs_relay(incoming: IncomingFault) -> bool:
     """Return True if a link fault needs the user-space relay, because nftables cannot apply it."""
     fault = incoming.fault
-    is_delayed = fault.latency or fault.jitter or fault.bandwidth or fault.hold or incoming.latency
+    is_delayed = list_added_latencies(fault) or fault.bandwidth or fault.hold or incoming.latency
     return fault.loss < MILLION and bool(
         is_delayed or fault.duplicate or fault.reorder or fault.burst
     )
@@ -67,9 +68,7 @@ class ShapedLink:
         self.incoming = incoming
         self._fault = incoming.fault
         self._rng = rng
-        self._added_latency = sampler(
-            build_uniform_distribution(self._fault.latency, self._fault.jitter)
-        )
+        self._added_latencies = list_added_latencies(self._fault)
         self._baseline_latency = None if incoming.latency is None else sampler(incoming.latency)
         self._free_at: Instant = 0
         self._is_losing = False
@@ -91,7 +90,7 @@ class ShapedLink:
         ]
 
     def _sample_latency(self) -> Duration:
-        latency = self._added_latency.at(self._rng.getrandbits(32))
+        latency = sum(added.at(self._rng.getrandbits(32)) for added in self._added_latencies)
         if self._baseline_latency is not None:
             total = self._baseline_latency.at(self._rng.getrandbits(32))
             latency += max(0, total - self.incoming.own_latency)

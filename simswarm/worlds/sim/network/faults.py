@@ -31,7 +31,13 @@ from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.trace.faults import LinkKind
 from simswarm.swarm.base.values import Value
-from simswarm.worlds.sim.distributions import MILLION
+from simswarm.worlds.sim.distributions import (
+    MILLION,
+    Quantiles,
+    Sampler,
+    build_uniform_distribution,
+    sampler,
+)
 from simswarm.worlds.sim.network.topology import PhysicalNetwork
 
 FaultID: TypeAlias = int
@@ -61,6 +67,8 @@ class LinkFault(Value, frozen=True):
     """Larger messages (in bytes) never arrive; 0: no limit."""
     drop: tuple[str, ...] = ()
     """Kinds of messages that are dropped."""
+    quantiles: tuple[Quantiles, ...] = ()
+    """Further latencies, each of which is drawn for every message and added."""
 
 
 class Condition(Value, frozen=True):
@@ -292,6 +300,14 @@ def _build_partition_predicate(groups: Sequence[Sequence[str]]) -> LinkPredicate
     return separates
 
 
+def list_added_latencies(fault: LinkFault) -> list[Sampler]:
+    """Return the samplers whose sum is the latency that a fault adds; none if it adds nothing."""
+    samplers = [sampler(quantiles) for quantiles in fault.quantiles]
+    if fault.latency or fault.jitter:
+        samplers.append(sampler(build_uniform_distribution(fault.latency, fault.jitter)))
+    return samplers
+
+
 def union_probability(first: int, second: int) -> int:
     """Return the probability of at least one of two independent events, in parts per million."""
     return MILLION - (MILLION - first) * (MILLION - second) // MILLION
@@ -313,4 +329,5 @@ def merge_link_faults(first: LinkFault, second: LinkFault) -> LinkFault:
         hold=first.hold or second.hold,
         mtu=min(sizes, default=0),
         drop=tuple(sorted({*first.drop, *second.drop})),
+        quantiles=first.quantiles + second.quantiles,
     )

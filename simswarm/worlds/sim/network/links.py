@@ -22,6 +22,7 @@ Ordering and retransmission are implemented in `streams.py`; `faults.py` tracks 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sequence
 from typing import Protocol
 
 from simswarm.swarm.base.entropy import Entropy
@@ -34,10 +35,14 @@ from simswarm.worlds.sim.distributions import (
     Draws,
     Fixed,
     Sampler,
-    build_uniform_distribution,
     sampler,
 )
-from simswarm.worlds.sim.network.faults import Condition, LinkFault, union_probability
+from simswarm.worlds.sim.network.faults import (
+    Condition,
+    LinkFault,
+    list_added_latencies,
+    union_probability,
+)
 from simswarm.worlds.sim.network.kinds import get_message_tags
 from simswarm.worlds.sim.network.profiles import LinkProfile
 
@@ -80,7 +85,7 @@ class Link:
         self._settings: tuple[LinkProfile, LinkFault] | None = None
         self._draws: Draws | None = None
         self._base: Sampler = sampler(LOOPBACK.latency)
-        self._added: Sampler | None = None
+        self._added: Sequence[Sampler] = ()
         self._constant: Duration = self._base.minimum
         """The delay if it is constant, else -1."""
         self.generation = 0
@@ -121,15 +126,16 @@ class Link:
             return  # every fault configures all links, and most stay as they are
         self._settings = profile, fault
         self._base = sampler(profile.latency)
-        added = sampler(build_uniform_distribution(fault.latency, fault.jitter))
-        self._added = None if added.constant and added.minimum == 0 else added
+        self._added = list_added_latencies(fault)
         self._constant = self._base.minimum if self._base.constant and not self._added else -1
         self.loss = union_probability(profile.loss, fault.loss)
         self.duplicate = union_probability(profile.duplicate, fault.duplicate)
         self.reorder = union_probability(profile.reorder, fault.reorder)
         limits = [limit for limit in (profile.bandwidth, fault.bandwidth) if limit]
         self.bandwidth = min(limits, default=0)
-        median = self._base.at(U32 // 2) + fault.latency
+        median = (
+            self._base.at(U32 // 2) + fault.latency + sum(added.p50 for added in fault.quantiles)
+        )
         self.is_slow = bool(self.bandwidth) or median >= SLOW_LATENCY
         self.holds = fault.hold
         self.selective = bool(fault.mtu or fault.drop)
@@ -186,7 +192,9 @@ class Link:
             return self._constant
         draws = self._draws or self.draws
         delay = draws.duration(self._base)
-        return delay if self._added is None else delay + draws.duration(self._added)
+        for added in self._added:
+            delay += draws.duration(added)
+        return delay
 
     def draw_packet_loss(self) -> bool:
         """Randomly decide whether the next message is lost, and return True if it is."""
