@@ -10,6 +10,8 @@ import pytest
 
 from simswarm.live.hosts.links import Links, list_latency_probe_pairs
 from simswarm.live.hosts.plan import HostPlan, MachineRecord
+from simswarm.scenario.links import build_network_profile
+from simswarm.scenario.model import Cluster
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND
 from simswarm.swarm.base.values import replace
@@ -56,6 +58,12 @@ def test_a_latency_that_the_machines_have_anyway_is_not_added_again():
     found = list(links.list_incoming_faults(NetworkFaults(), "m1"))
     assert {one.peer for one in found} == {3}
     assert ShapedLink(found[0], random.Random(1)).delays(100, 0) == [4900 * MICROSECOND]
+
+
+def test_jitter_alone_delays_packets_although_the_median_stays_short():
+    profile = build_network_profile(Cluster.model_validate({"network": {"jitter": "200ms"}}))
+    found = list(Links(PLAN, profile).list_incoming_faults(NetworkFaults(), "m1"))
+    assert {incoming.latency for incoming in found} == {profile.link.latency}
 
 
 def test_round_trips_are_measured_within_and_between_machines():

@@ -60,7 +60,8 @@ class Links:
             number = self.plan.number(source)
             link = self._get_link_profile(source, target)
             own = self._own_latency.get(self._get_machine_pair(source, target), 0)
-            is_slower = sampler(link.latency).at(U32 // 2) - own >= SHORTEST_DELAY
+            # The 90th percentile also shows a `jitter`, which leaves the median as it is.
+            is_slower = sampler(link.latency).at(U32 * 9 // 10) - own >= SHORTEST_DELAY
             standing = LinkFault(
                 loss=link.loss,
                 duplicate=link.duplicate,
