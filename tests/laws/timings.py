@@ -11,6 +11,7 @@ from random import Random
 
 import simswarm
 from simswarm.runner.results.run import Run
+from simswarm.worlds.sim.machine.containers import LOST
 from tests.laws.scenarios import Document
 
 
@@ -112,7 +113,7 @@ def check_end(scenario: Document, run: Run, random: Random) -> Iterator[str]:
 
 
 def _has_later_cause(scenario: Document, run: Run, time: float) -> bool:
-    """Return True if, after a time, an event was undone, or a node joined or returned."""
+    """Return True if, after a time, an event was undone, a node came up, or a program crashed."""
     undone = [
         _resolve_time(f"{event['id']} + {event['for']}", run)
         for event in scenario["events"]
@@ -123,4 +124,10 @@ def _has_later_cause(scenario: Document, run: Run, time: float) -> bool:
         for record in run._records
         if record.kind == "node.state" and record.get("from") in ("down", None)
     ]
-    return any(at > time for at in (*undone, *returned))
+    crashed = [
+        record.t
+        for record in run._records
+        if record.kind == "task.state" and record.get("to") == "failed"
+        if record.get("exit_code") != LOST
+    ]
+    return any(at > time for at in (*undone, *returned, *crashed))
