@@ -13,7 +13,7 @@ import typer
 
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.latest import list_runs
-from simswarm.cli.state import print_status, warn
+from simswarm.cli.state import warn
 from simswarm.quoting import quote
 
 if TYPE_CHECKING:
@@ -61,18 +61,22 @@ def _open_validated_bundle(path: Path) -> Bundle:
     return bundle
 
 
-def warn_if_not_repeatable(opened: Bundle) -> None:
-    """Warn if the bundle holds a live run, or was created by another model version."""
+def warn_of_other_model_versions(*bundles: Bundle) -> None:
+    """Warn of each bundle that was made by another model version."""
     from simswarm.runner.results.result import MODEL_VERSION
 
-    recorded = opened.meta.get("model_version")
-    if recorded != MODEL_VERSION:
-        version = opened.meta.get("simswarm")
-        print_status(
-            f"the bundle was made by model version {recorded}, but this is model version "
-            f"{MODEL_VERSION}, so the run may differ; "
-            f"an exact replay needs simswarm {version} with model version {recorded}"
-        )
+    for bundle in bundles:
+        if (recorded := bundle.meta.get("model_version")) != MODEL_VERSION:
+            warn(
+                f"warning: {bundle.path.name} was made by model version {recorded}, but this is "
+                f"model version {MODEL_VERSION}, so the same input may give another run; "
+                f"an exact replay needs simswarm {bundle.meta.get('simswarm')}"
+            )
+
+
+def warn_if_not_repeatable(opened: Bundle) -> None:
+    """Warn if the bundle holds a live run, or was made by another model version."""
+    warn_of_other_model_versions(opened)
     if "live" in opened.result:
         warn("warning: a real run can't be repeated; this simulates its scenario")
 

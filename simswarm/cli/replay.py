@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.bundles import BUNDLE, open_bundle, warn_if_not_repeatable
+from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import NOT_DETERMINISTIC, OK, InvalidUsage, handle_errors, refuse_options
 from simswarm.cli.options import parse_time_option
 from simswarm.cli.running import get_exit_code, run_with_progress
@@ -53,7 +53,6 @@ def replay(
             "a real run can't be repeated, so --verify can't check it; compare it with the "
             "simulation instead: simswarm validate SCENARIO --bundle BUNDLE"
         )
-    warn_if_not_repeatable(opened)
     if to is not None:
         refuse_options("--to stops before the replay can be compared", {"--verify": verify})
         stop = parse_time_option(to, "--to")

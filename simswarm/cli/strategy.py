@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from simswarm.cli.bundles import warn_if_not_repeatable
 from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.state import warn
 from simswarm.quoting import format_path
@@ -39,6 +40,8 @@ def apply_strategy_option(scenario: Scenario, option: str | None) -> Scenario:
 def load_bundle_scenario(bundle: Bundle, option: str | None, *, compares: bool = True) -> Scenario:
     """Return the scenario that repeats a bundle's run, with the function that `--strategy` names.
 
+    It warns if the run can't be repeated exactly.
+
     Args:
         bundle: The saved run.
         option: The value of `--strategy`.
@@ -54,6 +57,7 @@ def load_bundle_scenario(bundle: Bundle, option: str | None, *, compares: bool =
     from simswarm.swarm.base.values import replace
     from simswarm.swarm.model.strategies import get_function_name
 
+    warn_if_not_repeatable(bundle)
     scenario = load_locked(bundle.lock)
     used = scenario.cluster.strategy
     if option is None:

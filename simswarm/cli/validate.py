@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from simswarm.cli.bundles import open_bundle
+from simswarm.cli.bundles import open_bundle, warn_of_other_model_versions
 from simswarm.cli.calibration import (
     check_calibration_output,
     encode_calibration,
@@ -145,6 +145,7 @@ def validate(
     print_file_warnings(scenario.origin.file_warnings)
     validator = _create_validator(scenario, out or DEFAULT_FOLDER)
     opened = [open_bundle(name) for name in dict.fromkeys(bundles or ())]
+    warn_of_other_model_versions(*opened)
     check_outputs({"--calibrate": calibrate}, out)
     if calibrate is not None:
         check_calibration_output(calibrate)

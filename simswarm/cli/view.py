@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.bundles import open_bundle, translate_bundle_errors
+from simswarm.cli.bundles import open_bundle, translate_bundle_errors, warn_of_other_model_versions
 from simswarm.cli.display import has_display
 from simswarm.cli.exits import InvalidUsage, handle_errors
 from simswarm.cli.options import (
@@ -99,6 +99,8 @@ def view(
         raise InvalidUsage("the Raft view shows a single run, and doesn't support --predict")
     if window is not None and not raft:
         raise InvalidUsage("--between selects Raft steps: add --raft, or use --at")
+    if other is not None:
+        warn_of_other_model_versions(*bundles)
     recordings = [
         _read_with_full_trace(bundle, strategy) if raft else _read_recording(bundle)
         for bundle in bundles

@@ -29,6 +29,8 @@ class CheckResult(NamedTuple):
     """The text after the value, such as `% failed`."""
     cause: str | None = None
     """A few words that explain a failure which the value doesn't, such as `web 4/5`."""
+    accepted: float = 0
+    """The failed requests, or the seconds of downtime, that `value` leaves out."""
 
 
 def list_checks(run: Run) -> list[CheckResult]:
@@ -46,7 +48,8 @@ def list_checks(run: Run) -> list[CheckResult]:
         elif verdict == "fail" and outcome.margin is not None and outcome.margin >= 0:
             # The value belongs to the last of several limits, but another limit was exceeded.
             cause = f"another limit ({outcome.cause})" if outcome.cause else None
-        checks.append(CheckResult(name, verdict, message, value, waited, unit, cause))
+        accepted = outcome.accepted
+        checks.append(CheckResult(name, verdict, message, value, waited, unit, cause, accepted))
     checks += [
         CheckResult(f"invariant: {invariant.name}", "fail", str(invariant.violations[0]))
         for invariant in run.invariants

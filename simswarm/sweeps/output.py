@@ -142,6 +142,10 @@ def _format_check(results: Collection[CheckResult], runs: int) -> str:
     unit = max(result.unit for result in results)  # A run that ended in a bug has no unit.
     causes = {result.cause for result in results}
     values = _format_sample(_collect_sample(results), unit)
+    if values and any(accepted := tuple(result.accepted for result in results)):
+        # Accepted failures are always counted, even if the limit is a percentage.
+        amounts = _format_sample(Sample(accepted, ()), unit.removeprefix("%"))
+        values = f"{amounts}, accepted; apart from that, {values}"
     cause = causes.pop() if len(causes) == 1 else None
     if cause or runs == 1:
         return ": ".join(filter(None, (verdicts, cause or values))) or "yes"

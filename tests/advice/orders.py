@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
+from itertools import product
 from typing import Literal, NamedTuple, TypeAlias
 
 Kind: TypeAlias = Literal["audit", "replicas", "label", "accept"]
@@ -21,9 +22,11 @@ _PLACES = re.compile(r"\.yaml:(\d+(?:(?:, | and )\d+)*)")
 
 
 class Order(NamedTuple):
-    """A sentence of a hint that asks for a change or a command."""
+    """A sentence of a hint, or one step of it, that asks for a change or a command."""
 
     sentence: str
+    opening: str
+    """The text before the first comma of the whole sentence."""
     kind: Kind
     setting: str
     """The setting, the label or the command."""
@@ -39,7 +42,7 @@ class Order(NamedTuple):
     @property
     def is_alternative(self) -> bool:
         """True if the order applies only to services that don't meet that condition."""
-        return self.kind == "accept" and bool(re.search(r"(?i)otherwise|if not", self.sentence))
+        return self.kind == "accept" and self.opening.endswith("instead")
 
 
 def list_printed_hints(report: str) -> list[str]:
@@ -50,14 +53,15 @@ def list_printed_hints(report: str) -> list[str]:
 def list_orders(hints: Sequence[str], services: Collection[str]) -> list[Order]:
     """Return the orders in some hints about a stack with the given services."""
     orders = []
+    # A hint that ends with a semicolon goes on in the next one.
+    hints = "\n".join(hints).replace(";\n", "; ").splitlines()
     for sentence in (sentence for hint in hints for sentence in _SENTENCE_BREAK.split(hint)):
-        for kind, pattern in _SETTINGS.items():
-            if setting := pattern.search(sentence):
-                listed = (
-                    re.search(r"unless_down: \[(.*?)\]", sentence) if kind == "accept" else None
-                )
-                names = find_names(listed[1] if listed else sentence, services)
-                orders.append(Order(sentence, kind, setting[0], names, _find_lines(sentence)))
+        opening = sentence.partition(",")[0]
+        for step, (kind, pattern) in product(sentence.split("; and "), _SETTINGS.items()):
+            if setting := pattern.search(step):
+                listed = re.search(r"unless_down: \[(.*?)\]", step) if kind == "accept" else None
+                names = find_names(listed[1] if listed else step, services)
+                orders.append(Order(step, opening, kind, setting[0], names, _find_lines(step)))
     return orders
 
 

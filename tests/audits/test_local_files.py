@@ -34,3 +34,17 @@ def test_an_override_with_a_pin_does_not_list_the_moving_address(tmp_path):
 def test_the_table_marks_data_loss_without_downtime(tmp_path):
     report = audited(tmp_path, {"web": MISTYPED | {"deploy": {"replicas": 2}}}, cluster=TWO_NODES)
     assert report.effects["web"]["deploy"].has_lost_data
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("service", "replicas"), [(APP, 2), (BLOG, 2), ({"image": "postgres:16"}, 1)]
+)
+@pytest.mark.parametrize("order", ["start-first", "stop-first"])
+def test_advice_that_keeps_tasks_on_a_node_also_orders_stop_first(
+    tmp_path, service, replicas, order
+):
+    deploy = {"replicas": replicas, "update_config": {"order": order}}
+    report = audited(tmp_path, {"web": service | {"deploy": deploy}}, cluster=TWO_NODES)
+    (entry,) = (item for item in report.entries if item.finding.check == "data-left-behind")
+    assert ("order: stop-first" in entry.advice) == (order == "start-first")

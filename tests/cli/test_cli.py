@@ -279,13 +279,28 @@ def test_replay_to_a_moment_marks_the_tasks_of_a_lost_node(cli):
     assert "running    desired state: shutdown; node status: down" in out
 
 
-def test_a_bundle_of_another_model_version_gets_a_warning(cli, here, monkeypatch):
+@pytest.mark.parametrize(
+    "command",
+    [
+        "replay last",
+        "run last",
+        "explain last task web.1",
+        "diff last last",
+        "view last last",
+        "view last --raft",
+        "shrink last",
+        "plot last --kind spread",
+    ],
+)
+@pytest.mark.slow
+def test_repeating_or_comparing_a_run_of_another_model_version_warns(cli, monkeypatch, command):
     from simswarm.runner.results import result
 
     made = result.MODEL_VERSION
     cli("run", "tiny.yaml", "-q")
     monkeypatch.setattr(result, "MODEL_VERSION", 99)
-    assert f"made by model version {made}, but this is model version 99" in cli("replay", "last")[2]
+    warning = f"made by model version {made}, but this is model version 99"
+    assert warning in cli(*command.split(), "-q")[2]
 
 
 def test_trace_filters_by_kind_node_and_time(cli):

@@ -25,6 +25,7 @@ from simswarm.audits.fixes.proposal import STOP_FIRST, Keys, Pin, Proposal, Sugg
 from simswarm.audits.fixes.releases import propose_release_fix
 from simswarm.audits.fixes.safety import (
     AFTER_PIN,
+    ALSO_STOP_FIRST,
     IF_CAPACITY,
     IF_SERVER,
     IF_STATELESS,
@@ -99,6 +100,7 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
             continue
         profile = setup.profiles[finding.service or ""]
         proposal = _propose_fix(setup, finding, profile, pins.get(profile.name))
+        proposal = _require_stop_first(finding, profile, proposal)
         proposal = _guard_against_restart(
             setup,
             profile,
@@ -187,6 +189,15 @@ def _warn_of_unpinning(setup: Setup) -> str:
             "managers, a constraint on node.role no longer keeps a task with its data"
         )
     return ""
+
+
+def _require_stop_first(finding: Finding, profile: Profile, proposal: Proposal) -> Proposal:
+    """Add `order: stop-first` to advice in words about data, as a pin in the file does."""
+    is_about_data = finding.check in ("data-left-behind", "two-writers")
+    is_advice = not (proposal.keys or isinstance(finding.experiment, Probe))
+    if not (is_about_data and is_advice and profile.safety.starts_first):
+        return proposal
+    return replace(proposal, description=f"{proposal.description}; {ALSO_STOP_FIRST}")
 
 
 def _needs_stop_first(setup: Setup, findings: Sequence[Finding], profile: Profile) -> bool:

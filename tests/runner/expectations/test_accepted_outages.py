@@ -7,7 +7,7 @@ import re
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import simswarm
@@ -68,7 +68,8 @@ slow = pytest.mark.slow
 def test_an_outage_of_a_listed_service_passes_and_is_reported(event, limit):
     verdict, message = evaluate(build([event], limit))
     assert verdict == "pass"
-    assert re.match(r"accepted: db down for \d+\.\d s(, \d+ failed requests)?; otherwise ", message)
+    happened = r"db was down for \d+\.\d s( and \d+ requests failed)?"
+    assert re.match(rf"{happened} \(accepted\); apart from that, ", message)
     assert evaluate(build([event], limit | {"unless_down": [], "max_downtime": "2s"}))[0] == "fail"
 
 
@@ -86,8 +87,52 @@ def test_a_row_counts_the_accepted_failures_and_a_percentage_refers_to_all_reque
     limit = REQUESTS | {"failed_requests": "1%", "during": "0s..70s"}
     run = simswarm.run(build([CRASH], limit))
     failed = len(list(run.trace.records("request.failed")))
-    expected = f" s, {failed} failed requests; otherwise 0 of 70 requests failed"
+    expected = f" s and {failed} requests failed (accepted); apart from that, 0 of 70 requests"
     assert expected in run.expectations[0].message
+
+
+@slow
+@settings(max_examples=15)
+@given(
+    events=st.lists(
+        st.sampled_from([CRASH, restart("db", "9s"), restart("web", "2s")]), max_size=2
+    ),
+    late_event=st.sampled_from([restart("web", "20s"), restart("db", "3s")]),
+    rates=st.lists(st.integers(1, 2), min_size=1, max_size=2),
+    start=st.integers(0, 25),
+    limit=st.sampled_from([0, "1%", "90%"]),
+)
+def test_the_accepted_and_the_counted_failures_add_up_to_those_of_the_window(
+    events, late_event, rates, start, limit
+):
+    events = [{key: event[key] for key in event.keys() - {"id"}} for event in (*events, late_event)]
+    check = {"service": "web", "failed_requests": limit, "during": f"{start}s..75s"}
+    traffic = [
+        {"name": f"flow{index}", "to": "web", "rate": f"{rate}/s", "entry": ["m1"]}
+        for index, rate in enumerate(rates)
+    ]
+    run = simswarm.run(build(events, check, traffic=traffic, until="85s"))
+    records = run.trace.records("request.failed")
+    failed = sum(start <= record.t - record.duration < 75 for record in records)
+    message = run.expectations[0].message
+    accepted = re.search(r"(\d+) requests? failed \(accepted\)", message)
+    counted = re.findall(r"(\d+) (?:failed request|of \d+ requests|in all flows)", message)
+    assert int(accepted[1] if accepted else 0) + int(counted[-1]) == failed, message
+
+
+@slow
+@pytest.mark.parametrize(
+    ("limit", "entry"),
+    [
+        (REQUESTS | {"failed_requests": "1%"}, r"\d+ failed, accepted; apart from that, 0% failed"),
+        (DOWNTIME, r"[\d.]+ s down, accepted; apart from that, 0 s down"),
+    ],
+)
+def test_a_sweep_shows_what_was_accepted(limit, entry, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "outage.yaml").write_text(json.dumps(build([CRASH], limit)))
+    run_command(["sweep", "outage.yaml", "--seeds", "1", "-j", "1", "--format", "junit"])
+    assert re.search(entry, capsys.readouterr().out)
 
 
 @pytest.mark.parametrize("limit", [REQUESTS, DOWNTIME])
@@ -188,7 +233,7 @@ def test_an_outage_lasts_exactly_while_no_replica_is_within_reach():
     events.append({"at": "3s", "partition": [["w1"]], "for": "2500ms"})
     scenario = build(events, DOWNTIME)
     scenario["stack"]["services"]["db"]["deploy"] = {"replicas": 2, **on("role == worker")}
-    assert evaluate(scenario)[1].startswith("accepted: db down for 2.5 s;")
+    assert evaluate(scenario)[1].startswith("db was down for 2.5 s (accepted);")
 
 
 @slow
@@ -214,7 +259,7 @@ def test_a_caller_that_keeps_the_old_address_fails():
 def test_a_run_lasts_until_failures_count_again():
     scenario = build([CRASH], DOWNTIME)
     run = simswarm.run(scenario)
-    downtime = float(re.findall(r"db down for ([\d.]+)", run.expectations[0].message)[0])
+    downtime = float(re.findall(r"db was down for ([\d.]+)", run.expectations[0].message)[0])
     assert run.result["simulated_seconds"] >= 5 + downtime + 30
 
 
@@ -236,7 +281,7 @@ def test_a_single_replica_that_could_be_doubled_still_fails():
     ]
     scenario["cluster"]["workers"] = 3
     verdict, message = evaluate(scenario)
-    assert (verdict, "accepted: db down" in message) == ("fail", True)
+    assert (verdict, message.startswith("db was down")) == ("fail", True)
 
 
 @slow

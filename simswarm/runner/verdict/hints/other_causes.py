@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from statistics import mode
 
+from simswarm.runner.expectations.availability import AvailabilityChecker
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.state.quirks import Quirk
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.slow_phases import is_explained_by_quirk
-from simswarm.scenario.model.expect import Availability
 from simswarm.swarm.base.trace.faults import ProcessCrashed
 from simswarm.swarm.base.words import join_names
 from simswarm.worlds.sim.traffic.requests import RequestOutcome
@@ -22,9 +22,10 @@ def explain_other_causes(failure: Failure) -> Iterator[tuple[str, str]]:
     if failure.losses:
         yield "lost-requests", mode(_explain_loss(cause, failure) for _, cause in failure.losses)
     for checker in failure.checkers:
-        match checker.check:
-            case Availability(service=str(name), max_downtime=int()) if not failure.losses:
-                yield "lost-requests", _explain_downtime(f"{name}, or a service that it calls,")
+        if isinstance(checker, AvailabilityChecker) and not failure.losses:
+            down = {name for name, _ in checker.long_outages} - {*checker.check.unless_down}
+            if down:
+                yield "lost-requests", _explain_downtime(join_names(sorted(down)))
         if isinstance(checker, DataKeptChecker) and checker.rivals:
             yield "two-writers", "Tasks on one node share a volume; each writer needs its own."
         elif isinstance(checker, DataKeptChecker):
@@ -47,10 +48,12 @@ def _explain_loss(cause: RequestOutcome, failure: Failure) -> str:
     route = cause.route
     caller = failure.run.simulation.view.applications.get(cause.caller)
     caches_addresses = caller and caller.resolve and caller.resolve.every not in (None, "always")
-    if cause.culprit in ("entry_down", "balancer"):
-        return "Clients tried a node that was down. A load balancer with fast checks skips it."
     if cause.is_callee_down:
         return _explain_downtime(cause.callee)
+    if cause.culprit == "entry_down":
+        return "Clients tried a node that was down. A load balancer with fast checks skips it."
+    if cause.culprit == "balancer":
+        return "The load balancer had dropped all entry nodes, because they failed its checks."
     if caches_addresses and route.address and not (route.balancer or cause.task):
         remedy = "It must look the name up again, or call a virtual IP."
         return f"{cause.caller} kept the address of an old task of {cause.callee}. {remedy}"
