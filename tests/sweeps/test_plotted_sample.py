@@ -42,10 +42,11 @@ def test_the_mean_of_phases_is_drawn_above_each_run():
     assert [list(line.get_xdata()) for line in axes.lines] == [[20]]
 
 
-def test_a_median_is_drawn_beside_each_run():
+def test_each_run_is_marked_at_the_x_of_its_median():
     figure = MIXED.plot(by="workers").figure
     marks = [mark for mark in figure.axes[0].collections if mark.get_gid() == "runs"]
     assert [mark.get_offsets().tolist() for mark in marks] == [[[2, 40], [2, 12]], [[2, 20]]]
+    assert all(mark.get_offset_transform() == figure.axes[0].transData for mark in marks)
     notes = figure.legends[0].get_title().get_text()
     assert "3 runs per point" in notes
     assert "at 2: 1 run > 20 s" in notes

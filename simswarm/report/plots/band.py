@@ -100,7 +100,7 @@ def plot_percentile_band(
         line = (colour, "none" if scale is None else dash, MARKERS[dash])
         _draw_ranges(axes, colour, points, is_ordered=scale is not None)
         _draw_medians(axes, name, line, points, top)
-        _draw_runs(axes, line, points, top, shift=9 + 24 * number / max(4, len(curves)))
+        _draw_runs(axes, line, points, top)
         canvas.notes += _list_unknown_runs(name, curve)
         rows += [_build_csv_row(name, value, curve[value]) for value in places if value in curve]
     draw_limits(axes, limits, top, is_vertical=False)
@@ -216,18 +216,11 @@ def _draw_medians(
 
 
 def _draw_runs(
-    axes: Axes,
-    style: tuple[str, str, str],
-    points: Mapping[float, Sample],
-    top: float,
-    shift: float,
+    axes: Axes, style: tuple[str, str, str], points: Mapping[float, Sample], top: float
 ) -> None:
-    """Mark each run, `shift` points to the right of its median. A censored run gets an arrow."""
-    from matplotlib.transforms import offset_copy
-
+    """Mark each run. A censored run gets an arrow."""
     colour, _, marker = style
-    beside = offset_copy(axes.transData, axes.figure.figure, x=shift, units="points")
-    draw = partial(axes.scatter, color=colour, lw=0, transform=beside, clip_on=False, gid="runs")
+    draw = partial(axes.scatter, color=colour, lw=0, clip_on=False, gid="runs")
     for position, sample in points.items():
         draw([position] * len(sample.reached), sample.reached, 12, marker=marker, alpha=0.45)
         bounds = [min(bound, 0.96 * top) for bound in sample.waited]
