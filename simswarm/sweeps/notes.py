@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from simswarm.files.userfiles import open_file
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.results.journal import Journal, Row
 from simswarm.runner.results.run import Run
 from simswarm.scenario.loading.lint import format_unused_image_warnings
@@ -24,11 +25,12 @@ from simswarm.scenario.text.settings import find_equivalent_path, split_path
 from simswarm.swarm.base.words import plural
 
 _BEGIN_FAILED = "`begin: converged` failed"
-_TARGETS = "a fault can target `leader` or `random(running(SERVICE))`"
 _QUOTED = ("no-quorum", "accepted-outages")
 """The remarks of a run that a sweep repeats word for word, by code."""
 _SUMMARIES = {
-    "stalled-store": "the leader's store stalled",
+    "stalled-store": (
+        "the leader's store stalled (the model's queue on slow links was never recorded on Docker)"
+    ),
     "memory-leak": "a memory leak would have killed a container after the end",
     "unbound-tasks": "running tasks were missing from DNS and the load balancer at the end",
 }
@@ -107,12 +109,8 @@ def describe_run(run: Run) -> list[str]:
     for result in run.expectations:
         if result.interrupted or result.overlaps_update:
             notes.append(f"the time of '{result.name}' may include the effects of another event")
-        has_passed = result.verdict == "pass"
-        needed_no_election = (
-            result.kind == "leader_elected" and has_passed and result.measured is None
-        )
-        if result.undisturbed or needed_no_election:
-            notes.append(f"'{result.name}' measured no recovery ({_TARGETS}) and counts as 0 s")
+        if note := _describe_timing(result):
+            notes.append(note)
     for name, service in run.result["services"].items():
         if failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]):
             notes.append(f"the update of {name} {failure}")
@@ -125,6 +123,18 @@ def describe_run(run: Run) -> list[str]:
             f"{name} ended with unschedulable tasks: '{reason}'" for reason in sorted(reasons)
         ]
     return notes
+
+
+def _describe_timing(result: ExpectationResult) -> str:
+    """Return a note if a time after an event isn't the recovery that it seems to be."""
+    name = f"'{result.name}'"
+    is_election = result.kind == "leader_elected"
+    if result.undisturbed or (is_election and result.verdict == "pass" and result.measured is None):
+        target = "leader" if is_election else "random(running(SERVICE))"
+        return f"{name} measured no recovery (a fault can target `{target}`) and counts as 0 s"
+    if result.began_unconverged and not result.overlaps_update:  # An update has its own note.
+        return f"{name} timed a disruption while the swarm was still deploying or recovering"
+    return f"no task was lost, so {name} timed no replacement" if result.lost_no_task else ""
 
 
 def find_begin_failure(result: Mapping[str, Any]) -> str | None:

@@ -49,4 +49,4 @@ def test_a_sweep_notes_an_interrupted_stable_period(run):
 def test_the_moment_after_an_election_is_no_interrupted_stable_period(run):
     crash = {"id": "drain", "at": "5s", "crash": "leader"}
     finished = run({"cluster.managers": 3, "cluster.network.latency": "10ms", "events": [crash]})
-    assert describe_run(finished) == []
+    assert not any("another event" in note for note in describe_run(finished))

@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+import simswarm
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.sweeps.job import run_job
@@ -30,6 +31,21 @@ stack:
       deploy: {replicas: "${N:-1}", update_config: {failure_action: rollback}}
 expect: [{converged: {within: 60s}}]
 """
+OUTAGE = """
+simswarm: 1
+cluster: {managers: 3, workers: 2}
+images: {"web:1": {pull: 2s}}
+stack:
+  services:
+    web: {image: "web:1", deploy: {replicas: 2, placement: {constraints: [node.role==worker]}}}
+events: [{id: it, at: 10s, crash: leader}]
+expect: [{converged: {after: it, within: 3m}}]
+"""
+NO_LOSS = "no task was lost, so 'converged' timed no replacement"
+TOO_EARLY = "'converged' timed a disruption while the swarm was still deploying or recovering"
+DEPLOY = "stack.services.web.deploy"
+SLOW_PULL = {"images.web:1.pull": "30s"}
+ON_EVERY_NODE = {DEPLOY: {"replicas": 5}}
 
 
 def sweep_row(text, measure, **settings):
@@ -113,6 +129,69 @@ def test_a_run_that_needed_no_election_gets_a_note():
     assert "measured no recovery" in note
     crash = {"events.fault.crash": "leader"}
     assert "notes" not in sweep_row(ELECTION, "leader_elected", until="30s", **crash)
+
+
+@pytest.mark.parametrize(
+    ("event", "settings", "notes"),
+    [
+        ({"crash": "leader"}, {}, [NO_LOSS]),
+        ({"partition": "leader"}, {}, [NO_LOSS]),
+        ({"pause": "leader"}, {}, [NO_LOSS]),
+        ({"partition": "w1", "for": "3s"}, {}, [NO_LOSS]),
+        ({"crash": "leader"}, ON_EVERY_NODE, []),
+        ({"crash": "w1"}, {}, []),
+        ({"crash": "w1", "for": "1s"}, {}, []),
+        ({"crash": "w1"}, {DEPLOY: {"mode": "global"}}, []),
+        ({"partition": "w1"}, {}, []),
+        ({"pause": "w1"}, {}, []),
+        ({"drain": "w1"}, {}, []),
+        ({"container": {"target": "web.1", "exit": 137}}, {"cluster.managers": 1}, []),
+        ({"crash": "w1", "at": "0s"}, {"begin": "converged"}, []),
+        ({"crash": "w1", "at": "0s"}, {}, [TOO_EARLY]),
+        ({"crash": "w1"}, SLOW_PULL, [TOO_EARLY]),
+        ({"crash": "leader"}, SLOW_PULL, [TOO_EARLY]),
+        ({"drain": "w1"}, SLOW_PULL, [TOO_EARLY]),
+        ({"scale": {"web": 3}}, {}, []),
+        ({"scale": {"web": 3}}, SLOW_PULL, []),
+        ({"update": {"service": "web", "image": "web:2"}}, {}, []),
+    ],
+    ids=str,
+)
+@pytest.mark.slow
+def test_a_time_after_a_disruption_gets_a_note_unless_it_is_a_recovery(event, settings, notes):
+    row = sweep_row(OUTAGE, "converged", events=[{"id": "it", "at": "10s", **event}], **settings)
+    assert row["converged"] is not None
+    assert row.get("notes", []) == notes
+
+
+@pytest.mark.parametrize(
+    ("earlier", "notes"),
+    [
+        ({"at": "9s", "scale": {"web": 4}}, [TOO_EARLY]),
+        ({"at": "5s", "crash": "random(running(web))"}, [TOO_EARLY]),
+        ({"at": "10s", "crash": "random(running(web))"}, []),
+        ({"at": "5s", "scale": {"web": 1}}, []),
+    ],
+    ids=str,
+)
+@pytest.mark.slow
+def test_an_earlier_event_gets_a_note_if_the_swarm_was_still_busy_with_it(earlier, notes):
+    events = [earlier, {"id": "it", "at": "10s", "crash": "running(web)"}]
+    row = sweep_row(OUTAGE, "converged", events=events, **{"cluster.workers": 6})
+    assert row.get("notes", []) == notes
+
+
+@pytest.mark.slow
+def test_each_figure_counts_the_runs_that_lost_no_task(tmp_path, capsys):
+    scenario = load_scenario(OUTAGE, {DEPLOY: {"replicas": 1}})
+    grid = {f"{DEPLOY}.replicas": [0, 5]}
+    table = simswarm.sweep(scenario, seeds=2, grid=grid, jobs=1, out=tmp_path)
+    note = f"replicas=0: {NO_LOSS} in 2 runs"
+    for kind in ("ecdf", "band", "phases"):
+        (legend,) = table.plot("converged", by="replicas", kind=kind).figure.legends
+        assert legend.get_title().get_text().splitlines()[-1] == note
+    assert run(["plot", str(tmp_path)]) == 0
+    assert note in capsys.readouterr().err
 
 
 @pytest.mark.slow

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from simswarm.scenario.model import Event
+from simswarm.scenario.model.actions import Drain, Leave
 from simswarm.swarm.base.time import Instant
 
 Cause = Literal["command", "target", "trigger"]
@@ -252,6 +253,13 @@ class EventLog:
     def was_idle(self, occurrence: str | None) -> bool:
         """Return True if an occurrence found nothing to do, such as a crash of a crashed node."""
         return occurrence in self._occurrences and bool(self._occurrences[occurrence].idle)
+
+    def was_disruption(self, occurrence: str) -> bool:
+        """Return True if an occurrence has fired, and was a fault, a `drain` or a `leave`."""
+        firing = self._occurrences.get(occurrence)
+        return firing is not None and (
+            firing.fault_began is not None or isinstance(firing.event.action, Drain | Leave)
+        )
 
     def was_refused(self, occurrence: str) -> bool:
         """Return True if an occurrence changed nothing because its commands were refused."""

@@ -37,7 +37,9 @@ def test_a_node_that_is_ready_only_because_a_write_is_stuck_leaves_convergence_u
     assert "m1's store was stalled" in converged.message
     (note,) = list_stall_notes(run)
     assert "m1 at 50.3 s" in note
-    assert describe_run(run) == ["the leader's store stalled"]
+    (summary,) = (note for note in describe_run(run) if "store stalled" in note)
+    assert "never recorded on Docker" in note
+    assert "never recorded on Docker" in summary
 
 
 def test_a_change_that_is_not_committed_yet_leaves_convergence_undecided():

@@ -30,18 +30,23 @@ def test_the_crash_of_an_idle_worker_is_not_reported_as_a_recovery():
     assert "stayed converged after the event (never disturbed up to 10.0 s)" in converged.message
     (note,) = describe_run(run)
     assert "`random(running(SERVICE))`" in note
+    assert "leader" not in note
     assert not any(line.text.endswith(": ") for line in Story().tell(run.trace))
 
 
 @pytest.mark.parametrize(
-    ("event", "after"), [("crash: w1", "it+60s"), ("pause: w1, for: 2s", "it")]
+    ("event", "after", "notes"),
+    [
+        ("crash: w1", "it+60s", []),
+        ("pause: w1, for: 2s", "it", ["no task was lost, so 'converged' timed no replacement"]),
+    ],
 )
-def test_services_that_were_hit_are_not_called_undisturbed(event, after):
+def test_services_that_were_hit_are_not_called_undisturbed(event, after, notes):
     run = run_event(event, after=after, replicas=7)
     (converged,) = run.expectations
     assert converged.measured == 0
     assert "stayed converged" not in converged.message
-    assert describe_run(run) == []
+    assert describe_run(run) == notes
 
 
 def test_convergence_waits_for_the_node_that_registers_last():
