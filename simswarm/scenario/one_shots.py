@@ -97,7 +97,7 @@ def infer_one_shots(scenario: Scenario) -> InferredOneShots:
         if not is_helper and has_persistent_data(service.name, data[service], scenario):
             continue
         restart = service.restart
-        if restart.condition == RestartCondition.NONE or _is_periodic(restart):
+        if restart.condition == RestartCondition.NONE or is_periodic(restart):
             one_shots.append(service.name)
         elif restart.condition == RestartCondition.ON_FAILURE and _sets_program(
             service.spec.task.container
@@ -122,7 +122,7 @@ def may_run_once(
     """
     restart = service.restart
     is_limited = restart.condition != RestartCondition.ANY or restart.max_attempts > 0
-    if not (is_limited or _is_periodic(restart)) or _has_one_shot_list(service, scenario):
+    if not (is_limited or is_periodic(restart)) or _has_one_shot_list(service, scenario):
         return False
     container = service.spec.task.container
     has_health_check = container.health is not None and not container.health.is_off
@@ -191,5 +191,6 @@ def _sets_program(container: ContainerSpec) -> bool:
     return bool(words) and not words[0].startswith("-")
 
 
-def _is_periodic(restart: RestartPolicy) -> bool:
+def is_periodic(restart: RestartPolicy) -> bool:
+    """Return True if a restart delay is so long that it serves as the schedule of a job."""
     return (restart.delay or 0) >= _PERIODIC

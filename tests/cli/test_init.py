@@ -258,7 +258,53 @@ def test_a_pass_names_the_outages_that_no_setting_avoids(stack, capsys):
     assert run(["run", str(SCENARIO), "--seed", "1"]) == 0
     report = capsys.readouterr().out
     assert "accepted: db down for" in report
-    assert report.count("Outages of db are accepted") == 1
+    assert report.count("note  requests may fail for as long as db is down") == 1
+    assert "Explanation" not in report
+
+
+def list_gaps(source):
+    remarks = simswarm.run(source, seed=1).remarks
+    codes = ("unreached-services", "data-without-volume")
+    return [remark.message for remark in remarks if remark.code in codes]
+
+
+WEB = {"image": "web:1", "ports": ["80:80"], "deploy": {"replicas": 2}}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "correction",
+    [
+        {"applications": {"web": {"calls": ["api"]}}},
+        {"applications": {"web": {"calls": [{"to": "api", "optional": True}]}}},
+        {"traffic": [{"name": to, "to": to, "via": "vip", "rate": "1/s"} for to in ("web", "api")]},
+    ],
+)
+def test_a_server_without_requests_is_named_until_the_scenario_is_corrected(correction):
+    idle = {"image": "alpine:3", "command": "sleep infinity"}
+    init_services({"web": WEB, "api": {"image": "api:1"}, "idle": idle})
+    (note,) = list_gaps(SCENARIO)
+    assert note.startswith("no simulated request reaches api, so")
+    SCENARIO.write_text(yaml.safe_dump(yaml.safe_load(SCENARIO.read_text()) | correction))
+    assert list_gaps(SCENARIO) == []
+
+
+@pytest.mark.slow
+def test_data_without_a_volume_is_named_until_it_has_one():
+    web = WEB | {"environment": {"AMQP_URL": "amqp://queue:5672"}}
+    queue = {"image": "rabbitmq:3", "hostname": "queue"}
+    init_services({"web": web, "queue": queue})
+    (note,) = list_gaps(SCENARIO)
+    assert note.startswith("no volume keeps the data of queue:")
+    services = {"web": web, "queue": queue | {"volumes": ["/srv/queue:/var/lib/rabbitmq"]}}
+    Path("stack.yml").write_text(yaml.safe_dump({"version": "3.9", "services": services}))
+    assert list_gaps(SCENARIO) == []
+
+
+@pytest.mark.slow
+def test_a_stack_whose_services_are_all_tested_gets_no_caveat():
+    init_first_answer("well-built")
+    assert list_gaps(SCENARIO) == []
 
 
 PINNED = {"placement": {"constraints": ["node.hostname == w1"]}}
@@ -280,6 +326,23 @@ def test_only_outages_that_no_second_replica_avoids_are_accepted(callee, hosts, 
     scenario = init_services({"web": web, "a1": callee, "a2": callee})
     checks = [entry.availability for entry in scenario.expect if entry.availability]
     assert {check.unless_down for check in checks if check.flow} == {accepted}
+
+
+def test_services_that_are_confined_to_one_node_share_an_outage_and_keep_their_checks():
+    database = DATABASE | {"deploy": PINNED}
+    elsewhere = DATABASE | {"deploy": {"placement": {"constraints": ["node.hostname == w2"]}}}
+    web = WEB | {"environment": {"DB_HOST": "db"}}
+    scenario = init_services({"web": web, "log": database, "db": database, "other": elsewhere})
+    assert [event.id for event in scenario.events] == ["outage-db", "outage-other", "outage-web"]
+    kept = [entry.data_kept.service for entry in scenario.expect if entry.data_kept]
+    assert kept == ["db", "log", "other"]
+    assert [entry.name for entry in scenario.expect if entry.availability] == [
+        "web recovers after outage-db",
+        "log recovers",
+        "other recovers",
+        "web served after outage-web",
+    ]
+    assert not scenario.look_for
 
 
 @pytest.mark.slow

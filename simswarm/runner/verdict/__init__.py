@@ -7,6 +7,7 @@
     premises.py        events that didn't take effect; the run can't pass
     contradictions.py  assumptions that the scenario contradicts; the run can't pass
     notes.py           what the user should know before trusting the verdict
+    gaps.py            the services and the data that a pass says nothing about
     assumptions.py     the default values that the run relied on
     hints/             what to change after a failure; only a run that has ended gets these
 

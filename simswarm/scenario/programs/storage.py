@@ -159,12 +159,12 @@ def _must_keep_data(service: KnownService, data: ServiceData) -> bool:
         return False
     container = service.spec.task.container
     if data.image.needs_volume:
-        return not _is_volume_optional(data.image, container)
+        return not is_volume_optional(data.image, container)
     is_persistent = _APPEND_ONLY.search(" ".join((*container.command, *container.args)))
     return data.image.holds in ("database", "files") or bool(is_persistent and data.unmounted)
 
 
-def _is_volume_optional(image: KnownImage, container: ContainerSpec) -> bool:
+def is_volume_optional(image: KnownImage, container: ContainerSpec) -> bool:
     """Return True if a container's settings may keep its state elsewhere, or recreate it."""
     settings = list_settings(container)
     patterns = filter(None, (image.external_database, image.volume_optional_with))

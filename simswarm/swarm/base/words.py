@@ -10,7 +10,7 @@ def plural(count: int, word: str, plural_form: str = "") -> str:
     return f"1 {word}" if count == 1 else f"{count:,} {plural_form or f'{word}s'}"
 
 
-def join_names(names: Iterable[str]) -> str:
+def join_names(names: Iterable[str], conjunction: str = "and") -> str:
     """Return `a`, `a and b`, or `a, b and c`. There must be at least one name."""
     *others, last = names
-    return f"{', '.join(others)} and {last}" if others else last
+    return f"{', '.join(others)} {conjunction} {last}" if others else last

@@ -358,4 +358,4 @@ def test_a_pass_names_the_listed_services_once(command, tmp_path, monkeypatch, c
     scenario = build([CRASH], DOWNTIME | {"unless_down": ["web", "db"]})
     (tmp_path / "file.yaml").write_text(json.dumps(scenario, indent=1))
     assert run_command([*command, "file.yaml"]) == 0
-    assert "".join(capsys.readouterr()).count("Outages of db and web are accepted") == 1
+    assert "".join(capsys.readouterr()).count("as long as db or web is down") == 1
