@@ -198,7 +198,7 @@ def _tell_story_so_far(runner: ScenarioRunner) -> list[Line]:
             for record in later.world.trace
             if record.t_ns > end and isinstance(record, RequestFailed | FlowStateChanged)
         ]
-    return [line for line in Story(scenario).tell(records) if line.t <= end]
+    return [line for line in Story(scenario, end).tell(records) if line.t <= end]
 
 
 def _serialize_old_nodes(view: ClusterView) -> list[dict[str, str]]:

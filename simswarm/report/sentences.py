@@ -9,11 +9,13 @@ from __future__ import annotations
 from simswarm.docker.units import format_size, truncate_with_ellipsis
 from simswarm.report.facts.history import FaultSpan
 from simswarm.report.facts.links import MILLION, describe_affected_traffic
-from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.trace import consensus, faults, nodes, traffic
 from simswarm.swarm.base.trace.record import TraceRecord
 
 BILLION = 1_000_000_000
+LONG_RUN: Duration = 10 * MINUTE
+"""The times of a longer run are shown with minutes. `cards.js` has the same limit."""
 
 
 def truncate_to_one_line(text: str) -> str:
@@ -30,6 +32,16 @@ def format_span(duration: Duration) -> str:
         return f"{duration / 1e9:.1f} s"
     minutes, rest = divmod(duration // SECOND, 60)
     return f"{minutes}m{rest:02d}s"
+
+
+def format_time(t: Instant, run_length: Duration, *, digits: int = 1, unit: str = "s") -> str:
+    """Format a time as `125.0s` (ending in `unit`), or as `2m05.0s` if the run is long."""
+    if max(t, run_length) <= LONG_RUN or t < MINUTE:
+        return f"{t / SECOND:.{digits}f}{unit}"
+    minutes, seconds = divmod(round(t / SECOND, digits), 60)
+    hours, minutes = divmod(int(minutes), 60)
+    start = f"{hours}h{minutes:02d}m" if hours else f"{minutes}m"
+    return f"{start}{seconds:0{digits + 3}.{digits}f}s"
 
 
 def describe_step_down(record: consensus.RaftRoleChanged) -> str:

@@ -75,6 +75,26 @@ def test_the_entry_of_the_minority_leader_is_appended_never_committed_and_overwr
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_the_minority_leader_raises_its_term_only_after_the_lesson_has_asked(seed: int) -> None:
+    lesson = load_lesson("minority-leader")
+    assert "keep its term?" in lesson.steps[3].text
+
+    async def take() -> list[int]:
+        terms = []
+        async with take_lesson(lesson, seed) as student:
+            for step in lesson.steps[:4]:
+                await student.do(step)
+                terms.append(
+                    student.playground.session.world.hosts["node1"].consensus.raw.raft.term
+                )
+        return terms
+
+    first, *_, when_asked, afterwards = asyncio.run(take())
+    assert first == when_asked < afterwards
+
+
+@pytest.mark.slow
 def test_the_failover_lesson_stops_at_the_request_the_vote_and_the_majority() -> None:
     lesson = load_lesson("failover")
     first = [step.command for step in lesson.steps].index("sim crash node1") + 1

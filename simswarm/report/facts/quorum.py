@@ -10,12 +10,16 @@ from typing import TypeAlias
 
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.facts.links import FaultyLinks, LinkRecord
-from simswarm.swarm.base.trace.consensus import RaftRoleChanged
-from simswarm.swarm.base.trace.faults import ProcessCrashed, ProcessPaused
-from simswarm.swarm.base.trace.nodes import NodeFailed
+from simswarm.swarm.base.trace.consensus import RaftMembershipChanged, RaftRoleChanged
+from simswarm.swarm.base.trace.faults import ProcessCrashed, ProcessPaused, ProcessResumed
+from simswarm.swarm.base.trace.nodes import ManagerSwitched, NodeFailed, NodeLeft
 from simswarm.swarm.base.trace.record import TraceRecord
 
 _Outage: TypeAlias = ProcessCrashed | ProcessPaused | NodeFailed
+QuorumRecord: TypeAlias = (LinkRecord | _Outage | ProcessResumed | ManagerSwitched | NodeLeft) | (
+    RaftRoleChanged | RaftMembershipChanged
+)
+"""The records after which a leader may have lost or regained the ability to commit."""
 
 
 class QuorumTracker:
@@ -34,17 +38,22 @@ class QuorumTracker:
         elif isinstance(record, RaftRoleChanged):
             self._observed.add(record.node)
 
-    def explain_stall(self, leader: str, voters: Collection[str]) -> str | None:
+    def explain_stall(
+        self, leader: str, voters: Collection[str], absent: Collection[str] = ()
+    ) -> str | None:
         """Return the reason why a leader can't commit, or None if it can.
 
         Args:
             leader: A manager that considers itself the leader.
             voters: The voters of its group, or nothing if they are unknown. A machine that has
                 joined again is listed twice, but has one vote.
+            absent: The voters that have moved to another group.
         """
         if leader in self._history.outages:
             return f"{leader} is frozen"
-        votes = sum(self._can_acknowledge(voter, leader) for voter in set(voters))
+        votes = sum(
+            self._can_acknowledge(voter, leader) for voter in set(voters).difference(absent)
+        )
         return f"{leader} has no quorum" if voters and 2 * votes <= len(voters) else None
 
     def _can_acknowledge(self, voter: str, leader: str) -> bool:

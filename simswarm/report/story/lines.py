@@ -10,6 +10,7 @@ from functools import partial
 from operator import attrgetter
 from typing import Any, TypeAlias
 
+from simswarm.report.sentences import format_time
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.values import Value
 
@@ -74,6 +75,8 @@ class Line:
     """The time at which the outcome that `without_outcome` omits became known."""
     digits: int = 1
     """The number of decimal places with which the time is shown."""
+    run_length: Duration = 0
+    """The length of the run, which decides the format of the time; 0 if it is unknown."""
     is_timed: bool = False
     """True if an alarm is printed with its time, like the other lines."""
     command: str = ""
@@ -92,16 +95,18 @@ class Line:
 
     @property
     def time(self) -> str:
-        """The line's time in seconds, as a string padded to the width of the time column."""
-        return f"{self.t / 1e9:7.{self.digits}f}s"
+        """The line's time, as a string padded to the width of the time column."""
+        width = max(len(format_time(self.run_length, self.run_length)), 8)
+        return format_time(self.t, self.run_length, digits=self.digits).rjust(width)
 
 
 class StoryWriter:
     """The lines of a story, and the scenario event to which the next line may be attributed."""
 
-    def __init__(self, *, has_begun: bool) -> None:
+    def __init__(self, *, has_begun: bool, run_length: Duration) -> None:
         """Create a writer without lines. Unless `has_begun`, drop ordinary lines until `begin`."""
         self.lines: list[Line] = []
+        self.run_length = run_length
         self._has_begun = has_begun
         self._is_suppressing = False
         self._event = ""
@@ -159,7 +164,7 @@ class StoryWriter:
             remark = f"event {self._event}"
             self._event = ""
         elif self._event and self._follows_late_response(t):
-            remark = f"event {self._event} at {self._event_at / SECOND:.1f}s"
+            remark = f"event {self._event} at {format_time(self._event_at, self.run_length)}"
             self._event = ""
         self.insert(Line(t, text, remark, **attributes))
 

@@ -17,6 +17,7 @@ from simswarm.report.facts.dropped_nodes import describe_dropped_nodes, reword_e
 from simswarm.report.facts.failure_causes import describe_cause
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.facts.outage_times import OutageDater
+from simswarm.report.sentences import format_time
 from simswarm.report.story.lines import FlowFailure, FlowRecovery, StoryWriter
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Scenario
@@ -99,7 +100,8 @@ class OutageNarrator:
             quiet_time = max(MIN_QUIET_TIME, 2 * self._dater.get_request_interval(flow))
             if end - failure.t_ns >= quiet_time:
                 requests = self._describe_flow(failure)
-                text = f"no {requests} have failed since {failure.t:.1f}s"
+                since = format_time(failure.t_ns, self._writer.run_length)
+                text = f"no {requests} have failed since {since}"
                 self._writer.add_line(end, f"{text}, but a recovery isn't confirmed", "")
         self._last_failures.clear()
 

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from simswarm.report.facts.history import RunHistory
-from simswarm.swarm.base.time import SECOND
+from simswarm.report.sentences import format_time
+from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.trace.consensus import ChangeLost, StoreRestored
 from simswarm.swarm.base.words import join_names, plural
 
 
-def describe_restored_state(record: StoreRestored) -> str:
+def describe_restored_state(record: StoreRestored, run_length: Duration) -> str:
     """Describe a `store.restored` record."""
-    time = f"{record.time / SECOND:.1f} s"
-    if time == f"{record.taken / SECOND:.1f} s":
+    time = format_time(record.time, run_length, unit=" s")
+    if time == format_time(record.taken, run_length, unit=" s"):
         return f"the swarm is back at the state of {time}"
     if record.time < record.taken:
         return f"the swarm is back at the state before {time}: the backup lacks later changes"

@@ -18,7 +18,7 @@ from simswarm.report.viewer.path_data import pack_task_paths
 from simswarm.report.viewer.tracks import Track, Tracks, natural_sort_key, to_milliseconds
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
-from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace.containers import ContainerRecord
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.traffic import RequestFailed
@@ -31,16 +31,19 @@ class RunDataBuilder:
     """Converts a growing trace to the data of the script's `RunView`, reading each record once."""
 
     def __init__(
-        self, scenario: Scenario, is_narrated: Callable[[TraceRecord], bool] = lambda _: True
+        self,
+        scenario: Scenario,
+        is_narrated: Callable[[TraceRecord], bool] = lambda _: True,
+        run_length: Duration = 0,
     ) -> None:
         """Create an empty builder. The story reads only the records that `is_narrated` accepts."""
         self.record_count = 0
         """The number of records added so far, which is the position of the next one."""
         self._scenario = scenario
         self._is_narrated = is_narrated
-        self._tracks = Tracks()
         self._paths = TaskPaths()
-        self._story = Story(scenario)
+        self._story = Story(scenario, run_length)
+        self._tracks = Tracks(has_quorum=self._story.has_quorum)
         self._is_closed = False
         self._closing_lines: list[Line] = []
         self._traffic_records: list[TraceRecord] = []
@@ -49,10 +52,10 @@ class RunDataBuilder:
         """Process the next records of the trace."""
         for record in records:
             self.record_count += 1
-            self._tracks.on_record(record)
             self._paths.on_record(record)
             if self._is_narrated(record):
                 self._story.on_record(record)
+            self._tracks.on_record(record)  # This uses the story's count of the voters.
             if isinstance(record, (OutageRecord, ContainerRecord)):
                 self._traffic_records.append(record)
 

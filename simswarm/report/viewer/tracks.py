@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Literal, NamedTuple, TypeVar
 
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.facts.links import FaultyLinks, LinkRecord
+from simswarm.report.facts.quorum import QuorumRecord
 from simswarm.report.sentences import describe_disk_problems
 from simswarm.report.viewer.node_data import NodeData, StoredData
 from simswarm.swarm.base.time import MILLISECOND, Instant
@@ -63,6 +64,8 @@ class NodeView(NamedTuple):
     role: str = ""
     """The node's Raft role, according to the node itself."""
     term: int = 0
+    has_quorum: bool = True
+    """False if the node, as a leader, can't reach a majority of the voters."""
     status: str = ""
     """The node's status according to the managers (ready, down, unknown); empty for non-members."""
     availability: str = ""
@@ -126,7 +129,13 @@ def natural_sort_key(name: str) -> tuple[str, int]:
 class Tracks:
     """The state history of every node, task and service in a run."""
 
-    def __init__(self, records: Iterable[TraceRecord] = ()) -> None:
+    def __init__(
+        self,
+        records: Iterable[TraceRecord] = (),
+        has_quorum: Callable[[str], bool] = lambda _: True,
+    ) -> None:
+        """Read `records`. `has_quorum` is called with each leader, after the current record."""
+        self._has_quorum = has_quorum
         self.nodes: dict[str, Track[NodeView]] = defaultdict(list)
         self.tasks: dict[str, Track[TaskView]] = defaultdict(list)
         self.services: dict[str, Track[ServiceView]] = defaultdict(list)
@@ -152,6 +161,9 @@ class Tracks:
         self._on_committed_change(record)
         self._on_task(record)
         self._on_machine_record(record)
+        if isinstance(record, QuorumRecord):
+            for leader in self.history.leaders:
+                self._update_node(leader, has_quorum=self._has_quorum(leader))
         for node, data in self._data.on_record(record).items():
             self._update_node(node, data=data)
 

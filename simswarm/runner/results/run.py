@@ -240,7 +240,8 @@ class Run:
         """Return the lines of the run's narrative summary, each with its time and cause."""
         from simswarm.report.story.story import Story
 
-        return Story(self.scenario).tell(self._records)
+        length = round(self.result.get("simulated_seconds", 0) * 1e9)
+        return Story(self.scenario, length).tell(self._records)
 
     def story(self) -> list[str]:
         """Return the story of the run: its main events, one per line, as `-v` prints them.

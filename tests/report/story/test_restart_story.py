@@ -113,3 +113,15 @@ stack: {services: {web: {image: "web:1", deploy: {restart_policy: {condition: no
 events: [{at: 40s, update: {service: web, image: "web:2"}}]
 """)
     assert list_missing_restarts(run) == ["web.1 is not restarted: the restart condition is none"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("replicas", "until", "recoveries"), [(2, 60, 3), (2, 120, 3), (3, 120, 2), (6, 120, 1)]
+)
+def test_the_story_of_a_crash_loop_does_not_end_with_a_recovery(replicas, until, recoveries):
+    images = 'images: {"web:1": {exit: {after: 10s, code: 137}}}'
+    run = simswarm.run(write_scenario(f"replicas: {replicas}", [], until) + images)
+    assert run.story()[-1].endswith("further failures are not shown")
+    # Only the recoveries after the last failure that is shown are omitted.
+    assert sum("tasks are running" in line for line in run.story()) == recoveries

@@ -7,7 +7,7 @@ import re
 import pytest
 
 import simswarm
-from simswarm.report.sentences import format_span
+from simswarm.report.sentences import format_span, format_time
 from simswarm.report.story.story import Story
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import list_shipped_scenarios
@@ -471,3 +471,21 @@ def test_a_task_whose_container_has_stopped_runs_only_according_to_swarm(kind, f
     )
     belief = "Swarm believes that all 2 web tasks are running, but the container on w1 has stopped"
     assert lines[-1] == (belief if is_stopped else "all 2 web tasks are running")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("until", "times"),
+    [("10m", ["    0.0s", "  125.0s"]), ("11m", ["    0.0s", " 2m05.0s"])],
+)
+def test_a_run_of_over_ten_minutes_shows_minutes(until, times):
+    run = simswarm.run(
+        "{simswarm: 1, cluster: {managers: 1, workers: 0}, events: [{at: 125s, note: here}]}",
+        until=until,
+    )
+    assert [line[:8] for line in run.story()] == times
+
+
+@pytest.mark.parametrize(("seconds", "text"), [(719.96, "12m00.0s"), (3725, "1h02m05.0s")])
+def test_a_rounded_time_carries_into_minutes_and_hours(seconds, text):
+    assert format_time(round(seconds * SECOND), 0) == text

@@ -639,3 +639,19 @@ def test_a_cell_of_an_audit_opens_the_run_of_its_finding_at_the_damage(visit, tm
     expect(shown.locator(".nodes")).to_contain_text("volume data: left behind")
     tab.set_viewport_size({"width": 360, "height": 700})
     assert tab.evaluate("document.documentElement.scrollWidth") <= 360
+
+
+def test_a_long_run_shows_minutes_and_a_forced_cluster_has_a_quorum(visit):
+    run = simswarm.run("""\
+simswarm: 1
+cluster: {managers: 3, workers: 0}
+until: 11m
+events:
+  - {at: 5s, crash: [m2, m3]}
+  - {at: 65s, docker: --host m1 swarm init --force-new-cluster}
+""")
+    tab = visit(run.view(), "#t=605")
+    assert tab.inner_text(".clock") == "10m05.0s"
+    assert re.search(r"m1 leads term \d+\. ", tab.inner_text(".moment"))
+    assert "1m05.0s" in tab.inner_text(".story")
+    assert tab.locator(".axis span").all_inner_texts()[:3] == ["0s", "1m", "2m"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.report.viewer import RunDataBuilder
 from simswarm.report.viewer.tracks import Tracks
 from simswarm.runner.explain import explain_task
 from simswarm.swarm.base.time import SECOND
@@ -125,3 +126,27 @@ def test_a_node_is_booting_between_getting_power_and_starting_docker():
     ]
     outages = [view.outage for _, view in Tracks(records).nodes["w1"]]
     assert outages == ["no power", "booting", ""]
+
+
+@pytest.mark.slow
+def test_a_forced_cluster_and_the_abandoned_managers_each_count_their_own_voters():
+    run = simswarm.run("""\
+simswarm: 1
+cluster: {managers: 3, workers: 0}
+until: 70s
+events:
+  - {at: 1s, partition: [[m1], [m2, m3]]}
+  - {at: 40s, docker: --host m1 swarm init --force-new-cluster}
+  - {at: 50s, heal: all}
+  - {at: 60s, crash: m2}
+""")
+    builder = RunDataBuilder(run.scenario)
+    builder.add(run.trace)
+
+    def find_quorums(seconds):
+        nodes = states(builder._tracks.nodes, seconds)
+        return {name: node.has_quorum for name, node in nodes.items() if node.role == "leader"}
+
+    assert find_quorums(2) == {"m1": False}
+    assert find_quorums(45) == {"m1": True, "m3": True}
+    assert find_quorums(61) == {"m1": True, "m3": False}

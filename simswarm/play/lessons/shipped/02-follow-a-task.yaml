@@ -48,7 +48,7 @@ steps:
       cluster: services.db.desired >= 1
     explanation: The command succeeded, because the API only checks that the service is valid.
 
-  - text: "Predict: which component is the last to handle `db.1`?"
+  - text: "Predict: will the scheduler place `db.1` anyway, fail it, or leave it pending?"
     wait_until: the task gets no further
     done_when:
       cluster: services.db.last_error.contains('no suitable node')

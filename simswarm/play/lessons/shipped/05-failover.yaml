@@ -40,9 +40,10 @@ steps:
     done_when:
       cluster: services.web.running == 4 && nodes.node4.status == 'down'
     explanation: >-
-      The leader created a new task on another node, which started after the restart delay of 5 s.
-      In the browser, the lane "waits for" divides the time since the crash: most of it was
-      `detection`, and starting the container took less than a second.
+      The other nodes were tied with one task each, so any of them could get the new task. It
+      started after the restart delay of 5 s. In the browser, the lane "waits for" divides the time
+      since the crash: most of it was `detection`, and starting the container took less than a
+      second.
 
   - text: "Start `node4` again. Predict: will it get its task back?"
     node: node1

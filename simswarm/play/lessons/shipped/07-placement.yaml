@@ -69,7 +69,7 @@ steps:
       ran: node\.labels\.zone ?== ?b
       cluster: services.db.desired >= 1
 
-  - text: Predict the state of the task.
+  - text: "The task waits for the scheduler. Predict: why will each node be rejected?"
     wait_until: the scheduler has checked every node
     done_when:
       cluster: services.db.last_error.contains('no suitable node')

@@ -44,7 +44,7 @@ steps:
       is not a majority, so the entry is not committed (its box is dashed), and no task was created.
       Your command waited until `node1` noticed that it had lost its followers, and stepped down.
 
-  - text: "Without heartbeats, both sides start elections. Predict: which side gets a leader?"
+  - text: "Without heartbeats, both sides start elections. Predict: will `node1` keep its term?"
     wait_until: both sides have tried
     layer: raft
     done_when:

@@ -131,7 +131,7 @@ LAYERS.gossip = {
       return html(
         "b",
         {},
-        `${subject} ${BELIEFS[state].verdict} ${nameNodes(group.map(({ node }) => node))} (first at ${seconds(since)}). `,
+        `${subject} ${BELIEFS[state].verdict} ${nameNodes(group.map(({ node }) => node))} (first at ${formatTime(since)}). `,
       );
     });
     const probe = this.chooseProbe(frame);

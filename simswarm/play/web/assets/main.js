@@ -130,7 +130,7 @@ class PlaygroundPage {
     const isTall = this.cluster.layers.name !== "tasks";
     const share = isTall ? (nodes > 4 ? 29 : 36) : nodes > MAX_COLUMNS ? 38 : 44;
     if (!this.divider.isMoved) this.divider.resize(share);
-    setText(byId("clock"), seconds(past ?? now));
+    setText(byId("clock"), formatTime(past ?? now, now));
     setText(byId("summary"), summary);
     byId("summary").title = summary;
     setText(byId("pause"), speed ? "Pause" : "Resume");
@@ -140,7 +140,7 @@ class PlaygroundPage {
     );
     document.body.classList.toggle("looking-back", past !== null);
     byId("past").hidden = past === null || replayed !== null;
-    setText(byId("past-text"), `${seconds(now - past)} ago`);
+    setText(byId("past-text"), `${formatTime(now - past)} ago`);
     byId("replay").hidden = replayed === null;
     byId("replay").control.value = replayed ?? 0;
   }

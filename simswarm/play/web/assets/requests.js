@@ -93,7 +93,7 @@ LAYERS.requests = {
       html(
         "b",
         {},
-        `${port ? "Request" : "Ping"} to ${nameDestination(request)}, ended at ${seconds(t)}: `,
+        `${port ? "Request" : "Ping"} to ${nameDestination(request)}, ended at ${formatTime(t)}: `,
       ),
       outcome,
       earlier.length > 0 &&

@@ -3,6 +3,7 @@
 
 const TIGHT_MEMORY = 0.9; // from this share on, a node's memory usage is highlighted
 const MAX_VOLUMES = 3; // volumes without a warning that are named on a card
+const LONG_RUN = 600_000; // the times of a longer run are shown with minutes
 
 const STATUSES = {
   running: "running",
@@ -21,7 +22,7 @@ const SYMBOLS = {
 };
 const taskSymbol = ({ status, version }) =>
   SYMBOLS[status === "running" && version?.newer ? "newer" : status];
-const seconds = (t) => `${(t / 1000).toFixed(1)} s`;
+const isLong = (end) => end > LONG_RUN;
 const taskClass = (task) => `task ${task.status}${task.version?.newer ? " newer" : ""}`;
 const runningOf = (count, { replicas }) =>
   `${count}${replicas === null ? "" : ` of ${replicas}`} running`;
@@ -34,6 +35,16 @@ const faultsOf = (node) =>
     node.disk,
     node.remark,
   ].filter(Boolean);
+
+/** Format a time as `125.0 s`, or as `2m05.0s` if the run, which lasts until `end`, is long. */
+function formatTime(t, end = 0, digits = 1) {
+  const seconds = (t / 1000).toFixed(digits);
+  if (!isLong(Math.max(t, end))) return `${seconds} s`;
+  const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
+  const text = `${hours}h${minutes}m${(seconds % 60).toFixed(digits)}s`;
+  // Omit the leading units that are zero, and pad the later ones to two digits.
+  return text.replace(/^0h(0m)?/, "").replace(/(?<=[hm])\d(?!\d)/g, "0$&");
+}
 
 /**
  * Describe a machine's memory (a `MemoryView` of tracks.py) at the time `now`, if it is declared.
@@ -110,7 +121,7 @@ class TaskPanel {
    * Draw a task's steps up to the time `now`, and those that remain then. Without a task, hide the
    * panel.
    */
-  show(paths, task, now) {
+  show({ paths, end }, task, now) {
     if (this.element.toggleAttribute("hidden", !task)) return;
     const entry = paths.tasks.find(([id]) => id === task.id);
     const [, name = task.service, steps = [], progress = []] = entry ?? [];
@@ -134,13 +145,13 @@ class TaskPanel {
       html(
         "ol",
         {},
-        rows.map((row, n) => this.step(row, rows[n - 1], n === current)),
+        rows.map((row, n) => this.step(row, rows[n - 1], n === current, end)),
       ),
     );
   }
 
   /** Draw one step. Successive steps of a component share its name. */
-  step([t, component, status, node, text], previous, isCurrent) {
+  step([t, component, status, node, text], previous, isCurrent, end) {
     const isRecorded = status === "done" || status === "failed";
     const continues = previous?.[1] === component;
     // Backticks enclose a request.
@@ -151,7 +162,7 @@ class TaskPanel {
         class: `is-${status}${continues ? " continues" : ""}`,
         "aria-current": isCurrent && "step",
       },
-      html("span", "muted", isRecorded && `${(t / 1000).toFixed(3)} s`),
+      html("span", "muted", isRecorded && formatTime(t, end, 3)),
       html("span", { class: "bullet", "aria-hidden": true }, STEP_SYMBOLS[status]),
       html(
         "span",

@@ -78,7 +78,11 @@ class SwarmPage {
       ["Home", "Start", () => seek(0)],
       ["End", "End", () => seek(end)],
       ["h", "Hide later events", () => this.seek(this.now, !this.predict)],
-      parting !== null && ["d", `First difference, ${seconds(parting)}`, () => seek(parting)],
+      parting !== null && [
+        "d",
+        `First difference, ${formatTime(parting, end)}`,
+        () => seek(parting),
+      ],
     ]);
     this.buttons.get(" ").className = "primary";
     this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
