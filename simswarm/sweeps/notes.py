@@ -25,8 +25,10 @@ from simswarm.scenario.text.settings import find_equivalent_path, split_path
 from simswarm.swarm.base.words import plural
 
 _BEGIN_FAILED = "`begin: converged` failed"
-_QUOTED = ("no-quorum", "accepted-outages")
+_QUOTED = ("no-quorum",)
 """The remarks of a run that a sweep repeats word for word, by code."""
+_CAVEATS = ("accepted-outages", "unreached-services", "data-without-volume")
+"""The remarks on what a pass doesn't show, which a sweep also repeats, by code."""
 _SUMMARIES = {
     "stalled-store": (
         "the leader's store stalled (the model's queue on slow links was never recorded on Docker)"
@@ -104,6 +106,7 @@ def describe_run(run: Run) -> list[str]:
     if find_begin_failure(run.result) is not None:
         notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
     notes += [remark.message for remark in run.remarks if remark.code in _QUOTED]
+    notes += [f"{remark.message}; this holds" for remark in run.remarks if remark.code in _CAVEATS]
     codes = {remark.code for remark in run.remarks}
     notes += [summary for code, summary in _SUMMARIES.items() if code in codes]
     for result in run.expectations:

@@ -257,7 +257,7 @@ def test_a_pass_names_the_outages_that_no_setting_avoids(stack, capsys):
     init_first_answer(stack)
     assert run(["run", str(SCENARIO), "--seed", "1"]) == 0
     report = capsys.readouterr().out
-    assert "accepted: db down for" in report
+    assert "db was down for" in report
     assert report.count("note  requests may fail for as long as db is down") == 1
     assert "Explanation" not in report
 
