@@ -19,10 +19,10 @@ from simswarm.live.docker_swarm.ipvs import NO_IPVS
 from simswarm.live.supervisor.following import ObservationLostError
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.live.tables import KnownTasks
+from simswarm.runner.progress.waiting import GOSSIP_PATIENCE, POLL_INTERVAL, is_ready
 from simswarm.runner.state.dependencies import find_called_virtual_ip, has_virtual_ip
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waiting import GOSSIP_PATIENCE, POLL_INTERVAL, is_ready
 from simswarm.runner.traffic.flows import (
     FlowState,
     PendingRequest,

@@ -5,12 +5,13 @@
              └── finish: result_builder ──> verdict
 
     simulation ──┬─> events, traffic ──> the world
-                 └─> state ──> expectations
+                 └─> state ──> progress ──> expectations
 
 The runner leads one `simulation` through the three phases. Before them, `support` refuses what
 can't be run, `faults` draws the random faults, and `implied_settings` completes the scenario.
-`options` holds the caller's choices. `state` is what events and expectations see, and `verdict`
-finds the remarks that qualify a verdict. `seeds` selects the run that decides a file's verdict.
+`options` holds the caller's choices. `state` is what events and expectations see, `progress` finds
+what Swarm is waiting for, and `verdict` finds the remarks that qualify a verdict. `seeds` selects
+the run that decides a file's verdict.
 
 The other modules build on the runner. `interactive` injects events into a running swarm, and
 `cluster` and `environment` offer that to Python programs. `seek` repeats a run up to a time,

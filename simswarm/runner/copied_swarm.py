@@ -15,8 +15,8 @@ from collections.abc import Callable
 from typing import Any
 
 from simswarm.runner.bootstrap import TIMEOUT, FormationFailed, SwarmBootstrap
+from simswarm.runner.progress.waiting import is_ready
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waiting import is_ready
 from simswarm.scenario.copied_constraints import (
     format_subnet_label,
     rewrite_copied_constraint,

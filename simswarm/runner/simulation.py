@@ -27,6 +27,7 @@ from simswarm.check.swarm.commit_tracker import CommitTracker
 from simswarm.runner.copied_swarm import CopiedSwarm
 from simswarm.runner.events.client import Clients, Exchange
 from simswarm.runner.events.event_executor import EventExecutor
+from simswarm.runner.events.image_steps import ImageSteps
 from simswarm.runner.events.patching import PatchRunner
 from simswarm.runner.events.timeline import Timeline
 from simswarm.runner.expectations.checker import ExpectationResult
@@ -34,12 +35,11 @@ from simswarm.runner.expectations.checks import build_checkers
 from simswarm.runner.expectations.converged import StabilityTracker
 from simswarm.runner.expectations.monitor import ExpectationMonitor
 from simswarm.runner.implied_settings import depends_on_time
+from simswarm.runner.progress.stuck_updates import StuckUpdates
 from simswarm.runner.state.event_log import FailedEvent
-from simswarm.runner.state.image_steps import ImageSteps
 from simswarm.runner.state.lost_changes import LostChanges
 from simswarm.runner.state.readiness import describe_stale_tables
 from simswarm.runner.state.single_replicas import SingleReplicas
-from simswarm.runner.state.stuck_updates import StuckUpdates
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_variables
 from simswarm.runner.state.view import ClusterView

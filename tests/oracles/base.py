@@ -10,7 +10,7 @@ from typing import ClassVar
 from simswarm.check.invariant import Invariant
 from simswarm.check.monitor import Monitor
 from simswarm.runner.events.client import Exchange
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import MINUTE, Duration, Instant

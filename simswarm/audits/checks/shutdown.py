@@ -10,7 +10,7 @@ from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.experiments.weakness import Weakness, format_seconds
 from simswarm.audits.services.profiles import Profile
 from simswarm.audits.services.queue_workers import is_queue_worker
-from simswarm.runner.state.waiting import get_duration_upper_bound
+from simswarm.runner.progress.waiting import get_duration_upper_bound
 from simswarm.scenario.programs.containers import build_simulated_image
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration

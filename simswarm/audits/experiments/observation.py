@@ -18,6 +18,8 @@ from simswarm.audits.experiments.work_limit import check_work_limit, describe_ti
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.options import RunOptions
+from simswarm.runner.progress.shortages import find_exhausted_network, find_shortages
+from simswarm.runner.progress.waiting import estimate_restart_time, is_ready
 from simswarm.runner.run_length import WorkLimitExceeded
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.committed import ServiceFacts
@@ -26,8 +28,6 @@ from simswarm.runner.state.ground_truth import runs_image
 from simswarm.runner.state.quorum import find_quorum_services
 from simswarm.runner.state.readiness import find_unready_services
 from simswarm.runner.state.requests import WHOLE_RUN
-from simswarm.runner.state.shortages import find_exhausted_network, find_shortages
-from simswarm.runner.state.waiting import estimate_restart_time, is_ready
 from simswarm.runner.verdict.contradictions import CONTAINER_PROVIDER
 from simswarm.scenario.loading.load import load_locked
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant

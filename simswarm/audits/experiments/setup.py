@@ -10,7 +10,7 @@ from simswarm.audits.experiments.observation import Observation
 from simswarm.audits.inputs.audit_input import AuditInput
 from simswarm.audits.inputs.reading import shrink_to_one_node
 from simswarm.audits.services.profiles import Profile, build_profiles
-from simswarm.runner.state.waiting import get_duration_upper_bound
+from simswarm.runner.progress.waiting import get_duration_upper_bound
 from simswarm.scenario.programs.containers import build_simulated_image
 from simswarm.scenario.programs.services import Services
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration

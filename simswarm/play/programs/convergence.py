@@ -17,8 +17,8 @@ from simswarm.docker.errors import FROM_DAEMON
 from simswarm.docker.flags import ParsedArguments
 from simswarm.play.program import TIMED_OUT, CommandError, Invocation
 from simswarm.play.programs.docker_daemon import require_daemon
+from simswarm.runner.progress.shortages import explain_forgotten_tasks
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.shortages import explain_forgotten_tasks
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant

@@ -5,5 +5,6 @@
                                          └─> reporter (the trace, warnings and the event log)
 
 The handlers build on `event_targets`, `power`, `boots`, `topology_faults`, `operator` and
-`patching`. `recording` keeps the events that are injected into a running swarm.
+`patching`. `instant_faults`, `overlapping_faults` and `image_steps` detect events that lose their
+effect. `recording` keeps the events that are injected into a running swarm.
 """

@@ -7,7 +7,7 @@ Invariants:
     I2. A patch is complete only when all of its nodes are done; `after: ID` counts from then.
     I3. Two patches never work on the same node at the same time.
 
-Readiness is defined in `state/waiting.py`. `report/story/patch_story.py` describes the steps.
+Readiness is defined in `progress/waiting.py`. `report/story/patch_story.py` describes the steps.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from simswarm.docker.client import Done
 from simswarm.report.sentences import format_span
 from simswarm.runner.events.client import Clients
 from simswarm.runner.events.operator import set_availability
-from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waiting import (
+from simswarm.runner.progress.waiting import (
     POLL_INTERVAL,
     compute_time_limit,
     explain_unready,
     is_ready,
 )
+from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace.committed import AvailabilityName

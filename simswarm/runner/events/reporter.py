@@ -18,9 +18,9 @@ from simswarm.runner.events.handler_interface import (
     Occurrence,
     PreparedAction,
 )
+from simswarm.runner.events.instant_faults import InstantFaults
+from simswarm.runner.events.overlapping_faults import OverlappingFaults
 from simswarm.runner.state.event_log import Firing
-from simswarm.runner.state.instant_faults import InstantFaults
-from simswarm.runner.state.overlapping_faults import OverlappingFaults
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.moments import NEMESIS
 from simswarm.scenario.model import Event, actions

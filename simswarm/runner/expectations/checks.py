@@ -31,12 +31,12 @@ from simswarm.runner.expectations.counts import (
 from simswarm.runner.expectations.data_kept import DataKeptChecker
 from simswarm.runner.expectations.missed_deadline import add_deposals, add_waits, describe_waits
 from simswarm.runner.expectations.phases import PhaseRecorder
+from simswarm.runner.progress.waits import Wait, find_update_waits
 from simswarm.runner.state.gossip_tables import describe_first_difference
 from simswarm.runner.state.ground_truth import LeaderChange
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.variables import build_engine_variables, build_variables
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waits import Wait, find_update_waits
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.grammar.forms import shorten
 from simswarm.scenario.grammar.moments import AfterEvent, Finally

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 
 from simswarm.check.swarm.committed_history import is_desired
 from simswarm.runner.expectations.checker import ExpectationResult, seconds
-from simswarm.runner.state.quirks import Quirk
-from simswarm.runner.state.waits import Wait
+from simswarm.runner.progress.quirks import Quirk
+from simswarm.runner.progress.waits import Wait
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import join_names

@@ -15,8 +15,8 @@ from typing import NamedTuple
 
 from simswarm.report.phases import Phase, order_phases
 from simswarm.runner.expectations.checker import ExpectationResult
+from simswarm.runner.progress.waits import Wait
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waits import Wait
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
 

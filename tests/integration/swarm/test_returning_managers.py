@@ -4,7 +4,7 @@ import pytest
 
 import simswarm
 from simswarm.report.story.story import Story
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 
 SWARM = "simswarm: 1\ncluster: {managers: 3, workers: 0, node: {boot: 1s}}\n"
 

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.swarm.agent import Agent
 from simswarm.swarm.base.time import SECOND, Duration, Instant, format_duration
 from simswarm.swarm.base.trace.containers import NetworkCopyChanged

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.swarm.base.engine import ContainerConfig, ContainerFile, ContainerMount
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
 from simswarm.swarm.base.trace.containers import ContainerAction

@@ -16,7 +16,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from simswarm.check.swarm.deadlines import NEVER
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.scenario.model.event import filter_action_keys
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant

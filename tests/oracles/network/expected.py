@@ -17,10 +17,10 @@ from typing import NamedTuple
 
 import msgspec
 
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.runner.state import gossip_tables as facts
 from simswarm.runner.state.gossip_tables import Fact
 from simswarm.runner.state.ground_truth import Container
-from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.base.trace.gossip import OverlayMembershipChanged, ServiceRecordChanged
 from simswarm.swarm.base.trace.nodes import SessionChanged
 from simswarm.swarm.base.trace.record import TraceRecord

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.swarm.base.trace.nodes import SessionChanged
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.gossip.memberlist import MemberState

@@ -11,13 +11,13 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.runner.state.gossip_tables import (
     build_task_facts,
     get_ip_address,
     get_virtual_ip,
 )
 from simswarm.runner.state.ground_truth import Container
-from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.trace.record import TraceRecord

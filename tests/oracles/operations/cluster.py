@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from simswarm.runner.events.client import RESPONSE_TIMEOUT
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.swarm.base.time import Duration, Instant
 from simswarm.swarm.base.trace.faults import (
     ClockChanged,

@@ -14,7 +14,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from simswarm.check.swarm.committed_history import compute_max_timer_delay
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.swarm.base.time import MINUTE, Duration, Instant
 from tests.oracles.base import SETTLING_LIMIT, OutcomeCheck, RunContext
 from tests.oracles.operations.machines import Machines

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.check.swarm.committed_history import is_desired
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.base.trace.consensus import RaftRoleChanged
 from simswarm.swarm.base.trace.faults import ProcessCrashed
 from simswarm.swarm.base.trace.nodes import ManagerSwitched

@@ -13,10 +13,10 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from simswarm.check.swarm.committed_history import is_desired, occupies_node
 from simswarm.check.swarm.placement import find_ineligibility_reason, task_fits_on_node
+from simswarm.runner.progress.quirks import Quirk
+from simswarm.runner.progress.stuck_tasks import awaits_network_name
 from simswarm.runner.state.addresses import count_free_addresses, count_usable_addresses
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.quirks import Quirk
-from simswarm.runner.state.stuck_tasks import awaits_network_name
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.base.values import replace

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.check.swarm.committed_history import is_desired, occupies_node
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import Availability

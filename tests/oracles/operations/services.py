@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from simswarm.check.swarm.committed_history import SlotKey, get_slot_key, is_desired
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.quirks import Quirk
 from simswarm.swarm.model.objects import Task, TaskState
 from simswarm.swarm.model.specs import Replicated
 from tests.oracles.base import RunContext

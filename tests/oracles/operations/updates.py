@@ -13,14 +13,14 @@ from collections.abc import Iterator, Sequence
 
 from simswarm.check.swarm.committed_history import is_desired
 from simswarm.check.swarm.updates import get_update_state
-from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.quirks import Quirk
-from simswarm.runner.state.stuck_tasks import (
+from simswarm.runner.progress.quirks import Quirk
+from simswarm.runner.progress.stuck_tasks import (
     are_new_ports_hidden,
     find_outdated_tasks,
     find_updatable_tasks,
     is_lost,
 )
+from simswarm.runner.state.committed import ServiceFacts
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.defaults import OLD_TASK_TIMEOUT, UPDATE_MONITOR
 from simswarm.swarm.model.objects import Service, Task, TaskState, UpdateState

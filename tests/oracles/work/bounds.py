@@ -30,7 +30,7 @@ from simswarm.check.swarm.addresses import format_object_name
 from simswarm.check.swarm.committed_history import SlotKey, get_slot_key, is_desired
 from simswarm.check.swarm.orchestration import EPSILON
 from simswarm.check.swarm.tasks import describe
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.swarm.base import engine
 from simswarm.swarm.base.effects import (
     Call,

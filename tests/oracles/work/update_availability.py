@@ -19,7 +19,7 @@ from collections.abc import Iterable, Sequence
 from simswarm.check.swarm.committed_history import get_slot_key, is_desired
 from simswarm.check.swarm.placement import find_unmet_constraint
 from simswarm.check.swarm.tasks import describe
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.swarm.model.objects import Node, Service, Task, TaskState, UpdateState
 from simswarm.swarm.store import Change
 from tests.oracles.base import OutcomeCheck, RunContext

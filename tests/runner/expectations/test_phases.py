@@ -168,7 +168,7 @@ def test_the_timers_of_an_updater_that_cannot_be_inspected_are_other(monkeypatch
 def test_grouping_many_tasks_leaves_the_phases_as_they_are(event, monkeypatch):
     deploy = "replicas: 24, update_config: {parallelism: 12}"
     grouped = run(event, CHECK, deploy=deploy).expectations[0].phases
-    monkeypatch.setattr("simswarm.runner.state.waits.FEW_TASKS", 100)
+    monkeypatch.setattr("simswarm.runner.progress.waits.FEW_TASKS", 100)
     assert run(event, CHECK, deploy=deploy).expectations[0].phases == pytest.approx(
         grouped, abs=0.1
     )

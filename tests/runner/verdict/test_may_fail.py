@@ -13,7 +13,7 @@ from simswarm.hunt.swarm.failures import run_scenario
 from simswarm.hunt.swarm.target import SwarmTarget, build_counterexample
 from simswarm.live.validate.runs import simulate_in_process
 from simswarm.runner.cluster import Cluster, CommandFailed
-from simswarm.runner.state import waiting
+from simswarm.runner.progress import waiting
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import InvalidSpec, NotFound

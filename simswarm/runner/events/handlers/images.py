@@ -12,7 +12,7 @@ from functools import partial
 from typing import TypeAlias, assert_never
 
 from simswarm.runner.events.handler_interface import AppliedAction, NoEffect, PreparedAction
-from simswarm.runner.state.image_steps import ImageSteps
+from simswarm.runner.events.image_steps import ImageSteps
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.loading.lint import list_service_images
 from simswarm.scenario.model import ImageBehaviour, Scenario, actions

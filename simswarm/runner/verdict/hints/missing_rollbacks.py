@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from simswarm.runner.progress.waiting import get_duration_upper_bound
 from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.waiting import get_duration_upper_bound
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.wording import Order, Statement
 from simswarm.scenario.model import Scenario

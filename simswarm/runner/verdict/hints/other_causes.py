@@ -7,7 +7,7 @@ from statistics import mode
 
 from simswarm.runner.expectations.availability import AvailabilityChecker
 from simswarm.runner.expectations.data_kept import DataKeptChecker
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.slow_phases import is_explained_by_quirk
 from simswarm.swarm.base.trace.faults import ProcessCrashed

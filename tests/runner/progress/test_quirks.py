@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from simswarm.runner.state.quirks import Quirk
+from simswarm.runner.progress.quirks import Quirk
 from tests.paths import ROOT
 
 PAGE = ROOT / "docs" / "explanation" / "surprising-behavior.md"

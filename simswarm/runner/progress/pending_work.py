@@ -17,11 +17,11 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from simswarm.check.swarm.committed_history import get_slot_key, is_desired
+from simswarm.runner.progress.waiting import GOSSIP_PATIENCE, estimate_lifetime
+from simswarm.runner.progress.waits import is_update_timer_running
 from simswarm.runner.state.committed import ServiceFacts, TaskTimes
 from simswarm.runner.state.dependencies import find_unmet_needs
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waiting import GOSSIP_PATIENCE, estimate_lifetime
-from simswarm.runner.state.waits import is_update_timer_running
 from simswarm.scenario.model import Cluster
 from simswarm.swarm.agent.session import Phase
 from simswarm.swarm.base.time import SECOND, Duration, Instant

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from simswarm.runner.progress.waits import find_awaited_lost_tasks
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.view import ClusterView
-from simswarm.runner.state.waits import find_awaited_lost_tasks
 from simswarm.swarm.base.trace.scenario import UpdateStuck
 from simswarm.swarm.model.objects import STATE_NAMES
 from simswarm.worlds.world import World

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
 
+from simswarm.runner.progress.shortages import find_shortages
 from simswarm.runner.state.readiness import (
     describe_missed_join,
     describe_stale_tables,
     find_unready_services,
 )
-from simswarm.runner.state.shortages import find_shortages
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.programs.containers import sketch_container
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration

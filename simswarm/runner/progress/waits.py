@@ -21,24 +21,24 @@ from typing import NamedTuple
 
 from simswarm.check.swarm.committed_history import get_slot_key, is_desired
 from simswarm.report.phases import Phase
-from simswarm.runner.state.committed import ServiceFacts
-from simswarm.runner.state.quirks import Quirk
-from simswarm.runner.state.room import find_nodes_with_room
-from simswarm.runner.state.shortages import (
+from simswarm.runner.progress.quirks import Quirk
+from simswarm.runner.progress.room import find_nodes_with_room
+from simswarm.runner.progress.shortages import (
     ENDED,
     describe_state,
     explain_forgotten_tasks,
     format_name,
     is_slot_unserved,
 )
-from simswarm.runner.state.stalled_store import has_uncommitted_entries
-from simswarm.runner.state.stuck_tasks import (
+from simswarm.runner.progress.stuck_tasks import (
     are_new_ports_hidden,
     awaits_network_name,
     find_outdated_tasks,
     is_lost,
     is_silent,
 )
+from simswarm.runner.state.committed import ServiceFacts
+from simswarm.runner.state.stalled_store import has_uncommitted_entries
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.manager.manager import Manager

@@ -1,7 +1,7 @@
 """Recognizes the tasks that a quirk of Docker keeps from starting or from being updated.
 
 `waits.py` uses these conditions to explain a missed deadline, and `tests/oracles/` to exempt a
-swarm. `runner/state/quirks.py` gives the source of each quirk.
+swarm. `runner/progress/quirks.py` gives the source of each quirk.
 """
 
 from __future__ import annotations
