@@ -57,9 +57,9 @@ def _describe_installation() -> dict[str, Any]:
 
 
 _REQUIRED_PACKAGES = (
-    *("simpy", "msgspec", "pydantic", "pyyaml", "typer", "rich"),
-    *("common-expression-language", "cryptography", "networkx", "numpy", "matplotlib"),
-)
+    "simpy", "msgspec", "pydantic", "pyyaml", "typer", "rich",
+    "common-expression-language", "cryptography", "networkx", "numpy", "matplotlib",
+)  # fmt: skip
 
 
 def _get_package_version(package: str, default: str = "missing") -> str:

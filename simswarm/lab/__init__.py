@@ -60,10 +60,10 @@ if TYPE_CHECKING:
     from simswarm.lab.students import adapt_raft as adapt_raft
 
 _LOADED_NAMES = (
-    *("Command", "Effect", "Input", "Message", "Node", "NotLeader", "PeerLost", "Registers"),
-    *("Request", "Response", "Save", "Saved", "Send", "Setup", "Start", "Stop", "Timeout"),
-    *("Timer", "View"),
-)
+    "Command", "Effect", "Input", "Message", "Node", "NotLeader", "PeerLost", "Registers",
+    "Request", "Response", "Save", "Saved", "Send", "Setup", "Start", "Stop", "Timeout",
+    "Timer", "View",
+)  # fmt: skip
 _LAZY_MODULES = {
     "Plan": "simswarm.hunt.raft.plan",
     "Outcome": "simswarm.hunt.raft.run",

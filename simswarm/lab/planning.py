@@ -54,9 +54,9 @@ FAULT_FREE_TIMEOUTS = 2
 TIMEOUT_RANGE = (2 * ELECTION_TICKS, 60_000)
 """The lowest and highest value of `max_election_timeout`, in milliseconds."""
 FAULTS = (
-    *(Crash, CrashOnEvent, PowerLoss, Pause, Partition, Isolate, Link),
-    *(BadDisk, BadClock, Slow, Late, Reset, Replay),
-)
+    Crash, CrashOnEvent, PowerLoss, Pause, Partition, Isolate, Link,
+    BadDisk, BadClock, Slow, Late, Reset, Replay,
+)  # fmt: skip
 """Faults that work with any node."""
 _TIMES = frozenset(("at", "span", "down", "latency", "jitter", "slow", "step", "lateness", "delay"))
 

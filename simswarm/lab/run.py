@@ -75,14 +75,14 @@ LINEARIZABLE = "linearizable"
 UNSHARED = "members share no state"
 SHOWS_LEADER = "views show a leader"
 RULES_OF_VIEWS = (
-    *("election safety", "log matching", "leader completeness", "state machine safety"),
-    *("terms and commits never decrease", "commits need a current-term entry"),
+    "election safety", "log matching", "leader completeness", "state machine safety",
+    "terms and commits never decrease", "commits need a current-term entry",
     "committed entries are durable",
-)
+)  # fmt: skip
 INVARIANTS = (
-    *(NO_EXCEPTION, HANGS, ENDLESS, "answers", "valid replies", ONCE, KEPT, LINEARIZABLE, UNSHARED),
-    *(*LIVENESS, "views show commits", SHOWS_LEADER, "a stable leader", *RULES_OF_VIEWS),
-)
+    NO_EXCEPTION, HANGS, ENDLESS, "answers", "valid replies", ONCE, KEPT, LINEARIZABLE, UNSHARED,
+    *LIVENESS, "views show commits", SHOWS_LEADER, "a stable leader", *RULES_OF_VIEWS,
+)  # fmt: skip
 
 
 class NodeUnderTest(NamedTuple):

@@ -20,9 +20,9 @@ from simswarm.swarm.base.values import label
 from simswarm.swarm.model.objects import Config, Secret
 
 _SHELL_COMMANDS = (
-    *("awk", "base64", "cat", "cd", "echo", "env", "exit", "export", "grep", "head", "jq", "ls"),
-    *("mkdir", "printf", "rm", "sed", "seq", "sort", "ssh", "tail", "watch", "wc", "xargs"),
-)
+    "awk", "base64", "cat", "cd", "echo", "env", "exit", "export", "grep", "head", "jq", "ls",
+    "mkdir", "printf", "rm", "sed", "seq", "sort", "ssh", "tail", "watch", "wc", "xargs",
+)  # fmt: skip
 _PREFIX_WORDS = frozenset(("do", "else", "if", "sudo", "then", "until", "while"))
 """The words that are followed by a command."""
 _WORD = re.compile(r"(?:\\.|[^\s\\<>])*\\?", re.DOTALL)

@@ -74,16 +74,10 @@ CONDITION_PERIOD: Duration = SECOND
 
 _NETWORK_RECORDS: frozenset[type[TraceRecord]] = frozenset(
     {
-        *(
-            faults.NetworkPartitioned,
-            faults.LinkChanged,
-            faults.NetworkHealed,
-            faults.ConnectionsReset,
-            faults.RoutesChanged,
-        ),
-        *(faults.SwitchCrashed, faults.SwitchRestarted),
+        faults.NetworkPartitioned, faults.LinkChanged, faults.NetworkHealed,
+        faults.ConnectionsReset, faults.RoutesChanged, faults.SwitchCrashed, faults.SwitchRestarted,
     }
-)
+)  # fmt: skip
 _RELEVANT_RECORDS = _NETWORK_RECORDS.union(
     (
         traffic.RequestFailed,

@@ -39,9 +39,11 @@ from simswarm.audits.services.data_changes import (
     is_volume_redefined,
 )
 from simswarm.audits.services.profiles import Profile
+from simswarm.docker.client.deploy import UPDATE_FAILED_TEXT
 from simswarm.scenario.programs.service_data import DataDirectory
 from simswarm.scenario.programs.storage import describe_location
 from simswarm.swarm.base.json_types import JsonObject
+from simswarm.swarm.manager.controlapi.services import MODE_CHANGE_TEXT
 from simswarm.worlds.sim.machine.known_images import parse_major_version
 
 _REFUSED_OBJECT = re.compile(r"\b(service|secret|config|network) ([^\s:]+):")
@@ -113,7 +115,7 @@ def is_refusal_certain(transition: Transition, error: str) -> bool:
     """Return True if Docker has refused the deploy, and not just because of a placeholder file."""
     versions = transition.old.audit_input, transition.new.audit_input
     kinds = {file.kind for version in versions for file in version.missing.files}
-    return bool(error) and not any(f"failed to update {kind}" in error for kind in kinds)
+    return bool(error) and not any(f"{UPDATE_FAILED_TEXT} {kind}" in error for kind in kinds)
 
 
 def is_placement_certain(transition: Transition, profile: Profile) -> bool:
@@ -134,7 +136,7 @@ def _report_refusal(transition: Transition, error: str) -> DeployWeakness:
     users = (name for name in profiles if refused in _list_names(profiles[name], kind))
     name = next(users, next(iter(profiles)))
     keys: tuple[str, ...] = () if kind in ("", "service") else (f"{kind}s",)
-    if "mode change" in error:
+    if MODE_CHANGE_TEXT in error:
         keys = "deploy", "mode"
         advice = "remove the service before the deploy (docker service rm), or rename it"
     elif kind in ("secret", "config"):

@@ -44,6 +44,7 @@ from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
 from simswarm.scenario.safe_changes import Risk, choose_start_period
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import Resources, RestartCondition, RestartPolicy
+from simswarm.worlds.sim.machine.checks.mounts import NO_SOURCE_TEXT
 from simswarm.worlds.sim.machine.folders import Folders
 
 _ONE_MEMBER_AT_A_TIME = "give each member its own image tag, and change one tag per deploy"
@@ -165,7 +166,7 @@ def _advise_on_room(finding: Finding, profile: Profile) -> str:
 
 def _advise_on_folders(setup: Setup, finding: Finding, profile: Profile) -> str | None:
     """Return advice if a task lacks a bind source that an eligible node's `folders` omit."""
-    if "bind source path does not exist" not in finding.cause:
+    if NO_SOURCE_TEXT not in finding.cause:
         return None
     folders = setup.audit_input.scenario.cluster.folders
     mounts = profile.spec.task.container.mounts

@@ -40,9 +40,9 @@ _MAX_NAME_LENGTH = 18
 _PORTS = range(20_000, 30_000)
 """The placeholder ports. Swarm assigns ports above this range itself."""
 _TEXT_KEYS = (
-    *(("environment",), ("labels",), ("deploy", "labels"), ("command",), ("entrypoint",)),
-    *(("healthcheck", "test"), ("env_file",), ("hostname",), ("logging", "options")),
-)
+    ("environment",), ("labels",), ("deploy", "labels"), ("command",), ("entrypoint",),
+    ("healthcheck", "test"), ("env_file",), ("hostname",), ("logging", "options"),
+)  # fmt: skip
 _INDIVISIBLE_KEYS = ("ulimits", "preferences", "generic_resources", "credential_spec", "ipam")
 """The keys whose values are invalid without one of their parts."""
 _REGISTRY_VARIABLE = re.compile("REGISTRY|MIRROR|PROXY", re.IGNORECASE)

@@ -17,9 +17,9 @@ from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.wire.events import SwarmEvent
 
 _NAME_FILTERS = (
-    *("container", "plugin", "volume", "network", "daemon"),
-    *("node", "service", "secret", "config"),
-)
+    "container", "plugin", "volume", "network", "daemon",
+    "node", "service", "secret", "config",
+)  # fmt: skip
 """The filter keys that match a prefix of an object's name or ID."""
 _ACTIONS_WITH_DETAILS = frozenset(("health_status", "exec_create", "exec_start"))
 """The event actions whose name is followed by a colon and further details.

@@ -79,6 +79,7 @@ from simswarm.swarm.wire.control import (
 
 ResolveImage = Literal["always", "changed", "never"]
 """The values of `--resolve-image`, which selects the images whose digests are looked up."""
+UPDATE_FAILED_TEXT = "failed to update"
 
 
 class _ImageResolution(NamedTuple):
@@ -255,7 +256,7 @@ def _deploy_secret_or_config(kind: SecretOrConfigKind, spec: SecretOrConfigSpec)
         return (yield from _run_deploy_step(kind, spec.name, create))
     request = UpdateSecretOrConfig(kind, existing.id, existing.meta.version, spec)
     yield from run_with_error_prefix(
-        f"failed to update {kind} {spec.name}: ", send_request(request, SecretOrConfigResult)
+        f"{UPDATE_FAILED_TEXT} {kind} {spec.name}: ", send_request(request, SecretOrConfigResult)
     )
     return ""
 

@@ -85,6 +85,7 @@ NOT_A_MANAGER = "This node is not a swarm manager."
 NetworkCopiesGetter: TypeAlias = Callable[[], Sequence[Network]]
 """A function that returns the node's current local copies of swarm networks."""
 T = TypeVar("T", bound=Service | Node | SecretOrConfig | Network | Volume)
+SCALED_TEXT = "{} scaled to {}"
 
 
 def get_object_name(item: Any) -> str:
@@ -283,7 +284,7 @@ def scale_services(services: Sequence[tuple[str, int | str]]) -> Script[str]:
             case _:
                 raise Refusal("scale can only be used with replicated or replicated-job mode")
         yield from update_spec(service, replace(service.spec, mode=mode))
-        return f"{name} scaled to {replicas}"
+        return SCALED_TEXT.format(name, replicas)
 
     scripts = [
         run_with_error_prefix(f"{name}: ", script(name, replicas)) for name, replicas in services

@@ -54,10 +54,10 @@ Both sides of a mapping count: `8000-8010:80-90` counts as 20.
 """
 _RANGE = re.compile(r"\b([0-9]{1,5})-([0-9]{1,5})\b")
 _UNSUPPORTED = (
-    *("build", "cgroup_parent", "cgroupns_mode", "devices", "domainname", "external_links", "ipc"),
-    *("links", "mac_address", "network_mode", "pid", "privileged", "restart", "security_opt"),
-    *("shm_size", "userns_mode"),
-)
+    "build", "cgroup_parent", "cgroupns_mode", "devices", "domainname", "external_links", "ipc",
+    "links", "mac_address", "network_mode", "pid", "privileged", "restart", "security_opt",
+    "shm_size", "userns_mode",
+)  # fmt: skip
 _DEPRECATED = {
     "container_name": "Setting the container name is not supported.",
     "expose": "Exposing ports is unnecessary - services on the same network can access each "

@@ -26,9 +26,9 @@ _OPERATORS = (":-", "-", ":?", "?")
 _TRUE = ("y", "yes", "true", "on")
 _FALSE = ("n", "no", "false", "off")
 _PASSED_ON = (
-    *("environment", "command", "entrypoint", "healthcheck.test", "labels", "deploy.labels"),
-    *("logging", "sysctls", "credential_spec", "build"),
-)
+    "environment", "command", "entrypoint", "healthcheck.test", "labels", "deploy.labels",
+    "logging", "sysctls", "credential_spec", "build",
+)  # fmt: skip
 """The keys whose values Swarm passes through as opaque strings, or ignores."""
 
 
@@ -62,11 +62,11 @@ _CASTS: tuple[tuple[Cast, tuple[str, ...]], ...] = (
     (
         _cast_integer,
         (
-            *("configs.[].mode", "secrets.[].mode", "healthcheck.retries", "deploy.replicas"),
-            *("deploy.update_config.parallelism", "deploy.rollback_config.parallelism"),
-            *("deploy.restart_policy.max_attempts", "deploy.placement.max_replicas_per_node"),
-            *("ports.[].target", "ports.[].published", "oom_score_adj"),
-            *("ulimits.*", "ulimits.*.hard", "ulimits.*.soft"),
+            "configs.[].mode", "secrets.[].mode", "healthcheck.retries", "deploy.replicas",
+            "deploy.update_config.parallelism", "deploy.rollback_config.parallelism",
+            "deploy.restart_policy.max_attempts", "deploy.placement.max_replicas_per_node",
+            "ports.[].target", "ports.[].published", "oom_score_adj",
+            "ulimits.*", "ulimits.*.hard", "ulimits.*.soft",
         ),
     ),
     (
@@ -76,11 +76,11 @@ _CASTS: tuple[tuple[Cast, tuple[str, ...]], ...] = (
     (
         _cast_bool,
         (
-            *("healthcheck.disable", "privileged", "read_only", "stdin_open", "tty"),
-            *("volumes.[].read_only", "volumes.[].volume.nocopy"),
+            "healthcheck.disable", "privileged", "read_only", "stdin_open", "tty",
+            "volumes.[].read_only", "volumes.[].volume.nocopy",
         ),
     ),
-)
+)  # fmt: skip
 _SECTIONS = {
     "networks": ("external", "internal", "attachable"),
     **dict.fromkeys(("volumes", "secrets", "configs"), ("external",)),

@@ -48,9 +48,9 @@ _OLD_WORDS: dict[str, Any] = {
 _INTEGER = re.compile(r"([-+]?)(?:0x([0-9a-fA-F]+)|0b([01]+)|0o?([0-7]+)|(0|[1-9][0-9]*))")
 _REAL = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
 _TIME_FORMATS = (
-    *("%Y-%m-%d", "%Y-%m-%dT%H:%M:%S%z", "%Y-%m-%dT%H:%M:%S.%f%z"),
-    *("%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M:%S.%f"),
-)
+    "%Y-%m-%d", "%Y-%m-%dT%H:%M:%S%z", "%Y-%m-%dT%H:%M:%S.%f%z",
+    "%Y-%m-%d %H:%M:%S", "%Y-%m-%d %H:%M:%S.%f",
+)  # fmt: skip
 _MAX_DIGITS = 400
 _TYPED = tuple(f"{TAG}{name}" for name in ("bool", "float", "int", "null"))
 """Tags that give a scalar its type even if it has quotes."""

@@ -143,10 +143,10 @@ def _draw_lasting_network_fault(chooser: DenseChooser) -> list[Fault]:
 
 
 _SINGLE_KINDS = (
-    *("crash", "effect", "power_loss", "pause", "slow", "late"),
-    *("partition", "isolate", "link", "filter", "clog", "reset", "replay"),
-    *("disk", "wipe", "corrupt", "clock", "campaign", "rotate"),
-)
+    "crash", "effect", "power_loss", "pause", "slow", "late",
+    "partition", "isolate", "link", "filter", "clog", "reset", "replay",
+    "disk", "wipe", "corrupt", "clock", "campaign", "rotate",
+)  # fmt: skip
 """The kinds in `fault_generators.py` that aren't scripted sequences."""
 _GENERATORS: Mapping[str, Callable[[DenseChooser], list[Fault]]] = {
     **{kind: KINDS[kind][0] for kind in _SINGLE_KINDS},

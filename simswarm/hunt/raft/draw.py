@@ -105,8 +105,8 @@ PROFILES: dict[str, Profile] = {
     "swarm": Profile(
         ALL,
         families=(
-            *("elections", "replication", "disk", "snapshots", "membership", "reads", "leases"),
-            *("snapshots", "leases"),
+            "elections", "replication", "disk", "snapshots", "membership", "reads", "leases",
+            "snapshots", "leases",
         ),
         has_dense_plans=True,
     ),
@@ -129,8 +129,8 @@ PROFILES: dict[str, Profile] = {
     ),
     "replication": Profile(
         (
-            *(*MESSAGE_FAULTS, "churn", "laggard", "comeback", "burst"),
-            *("crash_on_event", "isolate", "crash", "reset", "disk"),
+            *MESSAGE_FAULTS, "churn", "laggard", "comeback", "burst",
+            "crash_on_event", "isolate", "crash", "reset", "disk",
         ),
         ("limits", "values"),
     ),
@@ -166,8 +166,8 @@ PROFILES: dict[str, Profile] = {
     ),
     "membership": Profile(
         (
-            *(*PROCESS, "partition", "isolate", "filter", "replay"),
-            *("churn", "comeback", "transfer", "members"),
+            *PROCESS, "partition", "isolate", "filter", "replay",
+            "churn", "comeback", "transfer", "members",
         ),
         ("members", "snapshots", "reads"),
         ("members",),
@@ -176,7 +176,7 @@ PROFILES: dict[str, Profile] = {
         (
             *RAFT,
             *MESSAGE_FAULTS,
-            *("pause", "pause_all", "isolate", "partition", "crash", "members", "stale_leader"),
+            "pause", "pause_all", "isolate", "partition", "crash", "members", "stale_leader",
             "disk",
         ),
         ("reads", "leases", "members", "snapshots"),
@@ -184,8 +184,8 @@ PROFILES: dict[str, Profile] = {
     ),
     "leases": Profile(
         (
-            *("stale_leader", "pause", "clock", "late", "replay", "transfer"),
-            *("crash", "disk", "members"),
+            "stale_leader", "pause", "clock", "late", "replay", "transfer",
+            "crash", "disk", "members",
         ),
         ("reads", "leases", "members"),
         ("reads", "leases", "stale_leader"),
@@ -206,17 +206,8 @@ PROFILES: dict[str, Profile] = {
     "churn": Profile(("churn", "crash_on_event", "link")),
     "basic": Profile(
         (
-            *(
-                "crash",
-                "crash_on_event",
-                "power_loss",
-                "pause",
-                "partition",
-                "isolate",
-                "link",
-                "weather",
-            ),
-            *("disk", "wipe", "clock", "churn"),
+            "crash", "crash_on_event", "power_loss", "pause", "partition", "isolate", "link",
+            "weather", "disk", "wipe", "clock", "churn",
         ),
         (),
         # without clients all logs are equal, so that any candidate may win: this finds bugs in
@@ -225,7 +216,7 @@ PROFILES: dict[str, Profile] = {
         is_own_raft=False,
     ),
     "no-faults": Profile((), ()),
-}
+}  # fmt: skip
 """The profiles by name. `basic` needs no optional features, so it suits any Raft implementation."""
 
 MAX_SEED = (1 << 32) - 1

@@ -333,9 +333,9 @@ def select_events_until(end: Instant, events: Sequence[Event]) -> list[Event]:
 
 ROUNDING_UNITS = (60 * SECOND, 10 * SECOND, 5 * SECOND, SECOND, 100 * MILLISECOND)
 _REQUIRED_KEYS = (
-    *("simswarm", "name", "seed", "begin", "until", "events", "expect", "x-mutant"),
-    *("cluster", "managers", "workers", "target", "from", "to", "strategy", "function"),
-)
+    "simswarm", "name", "seed", "begin", "until", "events", "expect", "x-mutant",
+    "cluster", "managers", "workers", "target", "from", "to", "strategy", "function",
+)  # fmt: skip
 """Keys that are never left out."""
 _SIMPLER = {"leader": ("m1",), "disk": ("nothing", "unsynced"), "unsynced": ("nothing",)}
 """Simpler values for targets and for `lose`."""

@@ -23,10 +23,10 @@ from simswarm.lab.process.seam import StdlibPatcher
 from simswarm.lab.process.threads import REAL_LOCKS
 
 EXTENSIONS = (
-    *("msgpack", "msgspec", "orjson", "ujson", "simplejson", "yaml", "cbor2", "lz4", "xxhash"),
-    *("cryptography", "markupsafe", "pydantic", "pydantic_core", "charset_normalizer"),
-    *("aiohttp", "frozenlist", "multidict", "propcache", "yarl", "tornado", "websockets"),
-)
+    "msgpack", "msgspec", "orjson", "ujson", "simplejson", "yaml", "cbor2", "lz4", "xxhash",
+    "cryptography", "markupsafe", "pydantic", "pydantic_core", "charset_normalizer",
+    "aiohttp", "frozenlist", "multidict", "propcache", "yarl", "tornado", "websockets",
+)  # fmt: skip
 """Packages whose C extensions are safe to load, because they use no I/O, clocks or threads."""
 
 

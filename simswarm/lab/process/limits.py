@@ -15,10 +15,10 @@ from typing import NoReturn
 from simswarm.lab.process.scheduler import Calls, Scheduler, never
 
 _HARMLESS = (
-    *("fspath", "strerror", "uname", "sysconf", "confstr", "device_encoding"),
-    *("getuid", "geteuid", "getgid", "getegid", "getgroups", "getlogin", "getppid"),
-    *("major", "minor", "makedev"),
-)
+    "fspath", "strerror", "uname", "sysconf", "confstr", "device_encoding",
+    "getuid", "geteuid", "getgid", "getegid", "getgroups", "getlogin", "getppid",
+    "major", "minor", "makedev",
+)  # fmt: skip
 _SYSTEM_CALLS = tuple(
     name
     for name, value in vars(posix).items()
@@ -47,12 +47,12 @@ _REFUSED = {
     },
 }
 _NO_OPS = (
-    *("os:putenv", "os:unsetenv", "os:umask", "os:nice", "os:register_at_fork"),
-    *("os:set_inheritable", "os:get_inheritable", "os:posix_fadvise"),
-    *("fcntl:flock", "fcntl:lockf"),  # no other process could hold the lock
-    *("signal:siginterrupt", "faulthandler:enable", "faulthandler:register", "syslog:syslog"),
-    *("gc:enable", "gc:collect", "resource:setrlimit"),
-)
+    "os:putenv", "os:unsetenv", "os:umask", "os:nice", "os:register_at_fork",
+    "os:set_inheritable", "os:get_inheritable", "os:posix_fadvise",
+    "fcntl:flock", "fcntl:lockf",  # no other process could hold the lock
+    "signal:siginterrupt", "faulthandler:enable", "faulthandler:register", "syslog:syslog",
+    "gc:enable", "gc:collect", "resource:setrlimit",
+)  # fmt: skip
 _EMPTY_DISK = posix.statvfs_result((4096, 4096, *[1 << 28] * 6, 0, 255))
 CORES = 4
 

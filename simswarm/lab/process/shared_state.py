@@ -25,10 +25,10 @@ _ATOMS = (str, bytes, int, float, bool, type(None))
 _LOADS = ("LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF")
 _REFLECTION = frozenset(
     (
-        *("globals", "eval", "exec", "__globals__", "f_globals"),
-        *("modules", "getmodule", "import_module", "__import__", "__main__"),
+        "globals", "eval", "exec", "__globals__", "f_globals",
+        "modules", "getmodule", "import_module", "__import__", "__main__",
     )
-)
+)  # fmt: skip
 """Names through which code can reach a global variable without naming the variable."""
 
 

@@ -21,9 +21,9 @@ from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 
 _IGNORED_KEYS = (
-    *("name", "title", "question", "look_for", "seed", "sweep", "audit", "env_file"),
-    *("x-assumed", "x-trace"),
-)
+    "name", "title", "question", "look_for", "seed", "sweep", "audit", "env_file",
+    "x-assumed", "x-trace",
+)  # fmt: skip
 _TAKEN_FROM_THE_RUN = ("engine", "gossip")
 """Settings of the cluster that `adapt_scenario_to_real_run` replaces."""
 

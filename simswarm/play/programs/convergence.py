@@ -11,7 +11,7 @@ from simswarm.docker.client import Command, Done
 from simswarm.docker.client.command_table import Selection
 from simswarm.docker.client.commands.service import CreateCommand, ScaleCommand, UpdateCommand
 from simswarm.docker.client.commands.stack import DeployCommand
-from simswarm.docker.client.operations import find_by_name_or_id
+from simswarm.docker.client.operations import SCALED_TEXT, find_by_name_or_id
 from simswarm.docker.compose.stacks import add_stack_prefix
 from simswarm.docker.errors import FROM_DAEMON
 from simswarm.docker.flags import ParsedArguments
@@ -50,7 +50,7 @@ def list_awaited_services(
     match command:
         case ScaleCommand(services=counts) if not is_detached:
             lines = done.output.splitlines()  # Some services may have been scaled despite an error.
-            names = [name for name, count in counts if f"{name} scaled to {count}" in lines]
+            names = [name for name, count in counts if SCALED_TEXT.format(name, count) in lines]
         case _ if is_detached or done.error:
             pass
         case CreateCommand():

@@ -58,9 +58,9 @@ MAX_PARTS = 1_000
 BASE_BYTES = 16_000_000
 MAX_RATIO = 100
 UNREADABLE = (
-    *(OSError, EOFError, ValueError, RuntimeError, struct.error, zlib.error, lzma.LZMAError),
+    OSError, EOFError, ValueError, RuntimeError, struct.error, zlib.error, lzma.LZMAError,
     zipfile.BadZipFile,
-)
+)  # fmt: skip
 """Errors that a damaged or foreign zip may raise."""
 _EPOCH = (1980, 1, 1, 0, 0, 0)
 _VERSION = r"\A[0-9][0-9A-Za-z.+]{0,39}\Z"

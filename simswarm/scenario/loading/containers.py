@@ -27,7 +27,7 @@ from simswarm.swarm.model.objects import Endpoint, Task, TaskState, TaskStatus
 from simswarm.swarm.model.specs import Global, GlobalJob, ServiceSpec, needs_ingress
 from simswarm.worlds.sim.machine.checks.daemon import CREATE, START, VERIFY, find_refusals
 from simswarm.worlds.sim.machine.checks.machine import Machine
-from simswarm.worlds.sim.machine.checks.process import CPU
+from simswarm.worlds.sim.machine.checks.process import CPU, TOO_MANY_CPUS_TEXT
 from simswarm.worlds.sim.machine.folders import Folders
 
 _ID = "x" * 25
@@ -84,7 +84,7 @@ def find_refused_settings(spec: ServiceSpec, scenario: Scenario | None) -> Itera
         first_errors = first_errors or errors
     for key, error in first_errors.items():
         hint = next((hint for part, hint in _HINTS.items() if part in error), "")
-        if "CPUs available" in error:
+        if TOO_MANY_CPUS_TEXT in error:
             cpus = -(-spec.task.limits.nano_cpus // CPU)
             hint = format_setting_hint(None, f"cluster: {{node: {{cpus: {cpus}}}}}")
         name = f"'{spec.name}'" if spec.name else "this service"

@@ -35,9 +35,9 @@ from simswarm.swarm.model.specs import Availability, Global, Replicated, Service
 _ASSUMED = "; without any `cluster`, a run assumes such a setting"
 _ROLES = ("manager", "worker")
 _RARE_SYSTEMS = (
-    *("aix", "android", "darwin", "dragonfly", "freebsd"),
-    *("illumos", "netbsd", "openbsd", "solaris"),
-)
+    "aix", "android", "darwin", "dragonfly", "freebsd",
+    "illumos", "netbsd", "openbsd", "solaris",
+)  # fmt: skip
 """The other operating systems of Go on which an engine could conceivably run."""
 _RARE_ARCHITECTURE = re.compile(
     r"i[3-5]86|ia64|armv[4-8](l|b|tel|tejl)|aarch64_be|ppc(64)?|s390|mips(64)?(le|el)?"

@@ -26,9 +26,9 @@ DEFAULT_BOOT: Duration = 5 * SECOND
 
 SYSTEMS = ("linux", "windows")
 ARCHITECTURES = (
-    *("x86_64", "aarch64", "armv7l", "armv6l", "i686"),
-    *("ppc64le", "s390x", "riscv64", "mips64", "loongarch64"),
-)
+    "x86_64", "aarch64", "armv7l", "armv6l", "i686",
+    "ppc64le", "s390x", "riscv64", "mips64", "loongarch64",
+)  # fmt: skip
 """The architectures as nodes report them and constraints compare them (`uname -m`)."""
 REPORTED_AS = {
     "amd64": "x86_64",

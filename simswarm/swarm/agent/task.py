@@ -44,6 +44,8 @@ from simswarm.swarm.agent.container import (
     get_stop_grace_period,
 )
 from simswarm.swarm.base.engine import (
+    NON_ZERO_EXIT_TEXT,
+    UNHEALTHY_TEXT,
     ContainerFile,
     ContainerInfo,
     CreateContainer,
@@ -73,7 +75,7 @@ from simswarm.swarm.model.versions import get_version_rules
 
 LOST_EXIT_CODE = 255
 """Exit code of a container that was running when its machine went down."""
-UNHEALTHY = "dockerexec: unhealthy container"
+UNHEALTHY = f"dockerexec: {UNHEALTHY_TEXT}"
 
 
 class Step(Enum):
@@ -518,9 +520,9 @@ class TaskManager:
             self._pid = outcome.pid
             if not self._is_terminating():
                 self._enter_state(TaskState.RUNNING, "started")
-        elif "unhealthy container" in outcome.error:
+        elif UNHEALTHY_TEXT in outcome.error:
             self._unhealthy = True
-        elif outcome.error.startswith("task: non-zero exit") and outcome.exit_code is not None:
+        elif outcome.error.startswith(NON_ZERO_EXIT_TEXT) and outcome.exit_code is not None:
             self._exit = (outcome.exit_code, "")
             self._stopped = True
         else:
@@ -651,5 +653,5 @@ class TaskManager:
 
 
 def _format_exit_error(exit_code: int, cause: str) -> str:
-    text = f"task: non-zero exit ({exit_code})"
+    text = f"{NON_ZERO_EXIT_TEXT} ({exit_code})"
     return f"{text}: {cause}" if cause else text

@@ -328,6 +328,11 @@ class Done(Value, frozen=True, tag=1):
     provided: SecretPayload | None = None
 
 
+UNHEALTHY_TEXT = "unhealthy container"
+NON_ZERO_EXIT_TEXT = "task: non-zero exit"
+"""The start of the error of a container that has failed; its exit code follows."""
+
+
 class Failed(Value, frozen=True, tag=2):
     """The outcome of a failed engine command.
 

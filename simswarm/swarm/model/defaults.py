@@ -85,13 +85,13 @@ _ENGINE_PLUGINS: tuple[tuple[str, str], ...] = (
     *(
         ("Log", name)
         for name in (
-            *("awslogs", "fluentd", "gcplogs", "gelf", "journald"),
-            *("json-file", "local", "logentries", "splunk", "syslog"),
+            "awslogs", "fluentd", "gcplogs", "gelf", "journald",
+            "json-file", "local", "logentries", "splunk", "syslog",
         )
     ),
     *(("Network", name) for name in ("bridge", "host", "ipvlan", "macvlan", "null", "overlay")),
     ("Volume", "local"),
-)
+)  # fmt: skip
 
 # Client calls: MB daemon/cluster/cluster.go (swarmRequestTimeout); recorded on 20.10.24
 CALL_TIMEOUT: Duration = 20 * SECOND

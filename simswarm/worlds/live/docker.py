@@ -38,6 +38,8 @@ from docker.context.config import get_current_context_name
 from urllib3.exceptions import HTTPError
 
 from simswarm.swarm.base.engine import (
+    NON_ZERO_EXIT_TEXT,
+    UNHEALTHY_TEXT,
     CallSecretDriver,
     CallVolumePlugin,
     ContainerConfig,
@@ -334,7 +336,7 @@ class DockerEngine(QueuedEngine):
         before = await self._inspect_container_state(container)
         if before["Status"] in ("exited", "dead"):  # A container runs only once.
             code = before["ExitCode"]
-            return Failed(f"task: non-zero exit ({code})", exit_code=code)
+            return Failed(f"{NON_ZERO_EXIT_TEXT} ({code})", exit_code=code)
         if before["Status"] == "created":
             try:
                 list(self._files.write(task, files))  # The files are mounted at start.
@@ -416,7 +418,7 @@ class DockerEngine(QueuedEngine):
             code = int(labels.get("exitCode", 0)) if action == "die" else None
             self.sink.record_engine_action(_ACTIONS[action], config, code)
             if code is not None:
-                error = f"task: non-zero exit ({code})"
+                error = f"{NON_ZERO_EXIT_TEXT} ({code})"
                 self._resolve_pending_start(container, Failed(error, exit_code=code))
                 self._report_exit(container, config.task, code)
             elif action == "destroy":
@@ -429,7 +431,7 @@ class DockerEngine(QueuedEngine):
         elif action == "health_status: unhealthy":
             self.sink.record_health_result(config, healthy=False)
             if container in self._starting:
-                self._resolve_pending_start(container, Failed("unhealthy container"))
+                self._resolve_pending_start(container, Failed(UNHEALTHY_TEXT))
             else:
                 self.report_event(ContainerUnhealthy(container, config.task))
 

@@ -55,26 +55,26 @@ GROUPS = {
             {},
             aliases={"list": "ls", "ps": "ls", "remove": "rm"},
             unimplemented_commands=(
-                *("attach", "commit", "cp", "create", "diff", "exec", "export", "inspect", "kill"),
-                *("logs", "ls", "pause", "port", "prune", "rename", "restart", "rm", "run"),
-                *("start", "stats", "stop", "top", "unpause", "update", "wait"),
+                "attach", "commit", "cp", "create", "diff", "exec", "export", "inspect", "kill",
+                "logs", "ls", "pause", "port", "prune", "rename", "restart", "rm", "run",
+                "start", "stats", "stop", "top", "unpause", "update", "wait",
             ),
         ),
         Group("system", {"events": EVENTS, "info": INFO}, unimplemented_commands=("df", "prune")),
     )
-}
+}  # fmt: skip
 """The Docker command groups that are relevant to a swarm, by name."""
 _TOP_LEVEL = Group(
     "",
     {"events": EVENTS, "info": INFO, "pull": image.PULL, "rmi": image.REMOVE, "tag": image.TAG},
     unimplemented_commands=(
-        *("attach", "bake", "build", "builder", "buildx", "checkpoint", "commit", "compose"),
-        *("context", "cp", "create", "diff", "exec", "export", "history", "images", "import"),
-        *("inspect", "kill", "load", "login", "logout", "logs", "manifest", "pause", "plugin"),
-        *("port", "ps", "push", "rename", "restart", "rm", "run", "save", "search", "start"),
-        *("stats", "stop", "top", "trust", "unpause", "update", "version", "wait"),
+        "attach", "bake", "build", "builder", "buildx", "checkpoint", "commit", "compose",
+        "context", "cp", "create", "diff", "exec", "export", "history", "images", "import",
+        "inspect", "kill", "load", "login", "logout", "logs", "manifest", "pause", "plugin",
+        "port", "ps", "push", "rename", "restart", "rm", "run", "save", "search", "start",
+        "stats", "stop", "top", "trust", "unpause", "update", "version", "wait",
     ),
-)
+)  # fmt: skip
 COMMANDS = CommandTable(add_descriptions(_TOP_LEVEL), GROUPS)
 
 

@@ -63,6 +63,7 @@ from simswarm.swarm.model.networks import (
 )
 from simswarm.swarm.model.objects import Network
 from simswarm.swarm.model.versions import is_at_least
+from simswarm.swarm.node.refusals import NOT_A_MANAGER_TEXT
 from simswarm.swarm.wire.control import (
     CallFailed,
     ListNetworks,
@@ -93,7 +94,7 @@ class CreateNetworkCommand(Value, frozen=True):
             refuse_taken_subnets(self.spec, present, context.versions.engine_name)
             return create_local_network(self.spec, local, others, context.now)
         result = yield ListNetworks(names=(self.spec.name,))
-        if isinstance(result, CallFailed) and "Worker nodes can't be used" in result.message:
+        if isinstance(result, CallFailed) and NOT_A_MANAGER_TEXT in result.message:
             self._check_allowed_by_engine(
                 (*copies(), *local.values()), context.versions.engine_name
             )
@@ -280,10 +281,10 @@ _CREATE = FlagSet(
     Flag("driver", shorthand="d"),
     Flag("opt", shorthand="o"),
     *map(Flag, ("subnet", "ip-range", "gateway", "aux-address", "scope")),
-    *(Flag("ipam-driver"), Flag("ipam-opt"), Flag("label", check=values.parse_label)),
+    Flag("ipam-driver"), Flag("ipam-opt"), Flag("label", check=values.parse_label),
     *(Flag(name, "switch") for name in _SWITCHES),
-    *(Flag("config-from"), Flag("config-only", "switch"), Flag("ipv4", "switch")),
-)
+    Flag("config-from"), Flag("config-only", "switch"), Flag("ipv4", "switch"),
+)  # fmt: skip
 
 
 def _make_create_command(parsed: ParsedArguments) -> Command:

@@ -48,10 +48,11 @@ from simswarm.docker.flags import (
 )
 from simswarm.swarm.base.errors import NotFound
 from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.manager.controlapi.api import NOT_LOCKED_TEXT
 from simswarm.swarm.model.defaults import SUBNET_SIZE
 from simswarm.swarm.model.objects import Cluster
 from simswarm.swarm.model.specs import Availability, ClusterSpec, ExternalCA, NodeRole
-from simswarm.swarm.node.refusals import IN_A_SWARM_TEXT, JOIN_TIMEOUT_TEXT
+from simswarm.swarm.node.refusals import IN_A_SWARM_TEXT, JOIN_TIMEOUT_TEXT, NO_SWARM_TEXT
 from simswarm.swarm.pki.certificates import compute_root_digest
 from simswarm.swarm.wire.control import (
     CallFailed,
@@ -171,7 +172,7 @@ class UnlockCommand(Value, frozen=True):
         message = result.message if isinstance(result, CallFailed) else ""
         if message.startswith(operations.NOT_A_MANAGER) and not (yield from _fetch_info()).bound:
             raise Refusal("Error: This node is not part of a swarm")
-        if message == "swarm is not locked" or message.startswith(operations.NOT_A_MANAGER):
+        if message == NOT_LOCKED_TEXT or message.startswith(operations.NOT_A_MANAGER):
             raise Refusal("Error: swarm is not locked")
         expect_result(result, Unlocked)
         return ""
@@ -285,7 +286,7 @@ def _force_new_cluster(
     swarm is created.
     """
     result = yield ForceNewCluster()
-    if isinstance(result, CallFailed) and "docker swarm init" in result.message:
+    if isinstance(result, CallFailed) and NO_SWARM_TEXT in result.message:
         return (yield from _create_swarm(settings, availability, context))
     return (
         yield from run_all(
@@ -399,11 +400,11 @@ def _parse_cert_expiry(text: str) -> int:
 
 
 _INIT = (
-    *(Flag("availability"), Flag("force-new-cluster", "switch")),
+    Flag("availability"), Flag("force-new-cluster", "switch"),
     Flag("default-addr-pool", check=_parse_address_pools),
     Flag("default-addr-pool-mask-length", check=values.unsigned),
     Flag("data-path-port", check=values.unsigned),
-)
+)  # fmt: skip
 _NUMBERS: Mapping[str, tuple[str, Callable[[str], int]]] = {
     "cert-expiry": ("certificate_lifetime", _parse_cert_expiry),
     "dispatcher-heartbeat": ("dispatcher_heartbeat", values.parse_duration),
@@ -436,9 +437,9 @@ def _parse_external_ca(text: str) -> ExternalCA:
 
 _EXTERNAL_CA = Flag("external-ca", check=_parse_external_ca)
 _SPEC = (
-    *(Flag("autolock", "switch"), _EXTERNAL_CA),
+    Flag("autolock", "switch"), _EXTERNAL_CA,
     *(Flag(name, check=read) for name, (_, read) in _NUMBERS.items()),
-)
+)  # fmt: skip
 
 
 def _make_join_token_command(parsed: ParsedArguments) -> Command:
@@ -537,8 +538,8 @@ GROUP = Group(
         "ca": Syntax(
             _make_ca_command,
             FlagSet(
-                *(Flag("rotate", "switch"), QUIET, DETACH),
-                *(Flag("ca-cert"), Flag("ca-key"), _EXTERNAL_CA),
+                Flag("rotate", "switch"), QUIET, DETACH,
+                Flag("ca-cert"), Flag("ca-key"), _EXTERNAL_CA,
                 Flag("cert-expiry", check=values.parse_duration),
             ),
         ),
@@ -557,4 +558,4 @@ GROUP = Group(
         "unlock-key": Syntax(make_script_factory(_run_unlock_key_command), _ROTATE),
         "update": Syntax(_make_update_command, FlagSet(*_SPEC)),
     },
-)
+)  # fmt: skip

@@ -20,9 +20,9 @@ from simswarm.swarm.base.values import Value
 _SECTIONS = ("networks", "volumes", "secrets", "configs")
 _HIDDEN = ("data", "unreadable", "unused", "oom_score_adj")
 _DURATIONS = (
-    *("delay", "interval", "monitor", "start_interval", "start_period", "stop_grace_period"),
-    *("timeout", "window"),
-)
+    "delay", "interval", "monitor", "start_interval", "start_period", "stop_grace_period",
+    "timeout", "window",
+)  # fmt: skip
 _BUILD = (
     "context",
     "dockerfile",

@@ -187,14 +187,14 @@ RUN = define_command(
         *(
             Flag(name, supported=False)
             for name in (
-                *("add-host", "device", "dns", "env-file", "expose", "health-cmd"),
-                *("health-interval", "health-retries", "health-timeout", "ip", "ipc", "link"),
-                *("log-driver", "log-opt", "pid", "platform", "pull", "security-opt", "sysctl"),
-                *("tmpfs", "ulimit", "volumes-from"),
+                "add-host", "device", "dns", "env-file", "expose", "health-cmd",
+                "health-interval", "health-retries", "health-timeout", "ip", "ipc", "link",
+                "log-driver", "log-opt", "pid", "platform", "pull", "security-opt", "sysctl",
+                "tmpfs", "ulimit", "volumes-from",
             )
         ),
         interspersed=False,
     ),
     "IMAGE [COMMAND] [ARG...]",
     (1, None),
-)
+)  # fmt: skip

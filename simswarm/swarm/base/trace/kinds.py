@@ -38,10 +38,10 @@ def _list_classes(module: ModuleType) -> tuple[type[TraceRecord], ...]:
 GROUPS: Mapping[str, tuple[type[TraceRecord], ...]] = {
     module.__name__.rpartition(".")[2]: _list_classes(module)
     for module in (
-        *(committed, consensus, nodes, containers, faults),
-        *(messages, scenario, live, traffic, gossip),
+        committed, consensus, nodes, containers, faults,
+        messages, scenario, live, traffic, gossip,
     )
-}
+}  # fmt: skip
 """The classes, grouped as in the documentation."""
 CLASSES: Mapping[str, type[TraceRecord]] = {
     cls.get_kind(): cls for group in GROUPS.values() for cls in group

@@ -56,6 +56,7 @@ NO_VOLUMES_TEXT = "cluster volumes need Docker Engine 23.0 or later: this swarm'
 
 PENDING_WRITES_LIMIT = 8192
 """The maximum number of queued client writes. Further writes are refused immediately."""
+NOT_LOCKED_TEXT = "swarm is not locked"
 
 
 class ControlApiDependencies(cluster.RaftMembers, Protocol):
@@ -160,7 +161,7 @@ class ControlApi:
         store = self._store
         match request:
             case control.UnlockSwarm():
-                raise FailedPrecondition("swarm is not locked")
+                raise FailedPrecondition(NOT_LOCKED_TEXT)
             case control.ListServices(names, ids, prefixes):
                 return control.ServiceList(select(store, Service, names, ids, prefixes))
             case control.ListTasks():

@@ -43,18 +43,19 @@ from simswarm.swarm.wire.control import (
 
 MANUAL_ROLLBACK = "manually requested rollback"
 _ADJECTIVES = (
-    *("amused", "bold", "brave", "bright", "calm", "careful", "cheerful", "clever", "curious"),
-    *("daring", "eager", "earnest", "fair", "gentle", "happy", "honest", "humble", "jolly"),
-    *("keen", "kind", "lively", "loyal", "merry", "modest", "nimble", "patient", "polite"),
-    *("proud", "quick", "quiet", "sharp", "steady", "sunny", "thoughtful", "tidy", "wise"),
-)
+    "amused", "bold", "brave", "bright", "calm", "careful", "cheerful", "clever", "curious",
+    "daring", "eager", "earnest", "fair", "gentle", "happy", "honest", "humble", "jolly",
+    "keen", "kind", "lively", "loyal", "merry", "modest", "nimble", "patient", "polite",
+    "proud", "quick", "quiet", "sharp", "steady", "sunny", "thoughtful", "tidy", "wise",
+)  # fmt: skip
 _SCIENTISTS = (
-    *("abel", "babbage", "banach", "bohr", "boole", "cantor", "curie", "darwin", "dijkstra"),
-    *("einstein", "euclid", "euler", "faraday", "fermat", "franklin", "galois", "gauss", "germain"),
-    *("hamilton", "hopper", "hypatia", "kepler", "kovalevskaya", "lamport", "leibniz", "liskov"),
-    *("lovelace", "maxwell", "meitner", "newton", "noether", "pascal", "planck", "ritchie"),
-    *("shannon", "turing", "wing"),
-)
+    "abel", "babbage", "banach", "bohr", "boole", "cantor", "curie", "darwin", "dijkstra",
+    "einstein", "euclid", "euler", "faraday", "fermat", "franklin", "galois", "gauss", "germain",
+    "hamilton", "hopper", "hypatia", "kepler", "kovalevskaya", "lamport", "leibniz", "liskov",
+    "lovelace", "maxwell", "meitner", "newton", "noether", "pascal", "planck", "ritchie",
+    "shannon", "turing", "wing",
+)  # fmt: skip
+MODE_CHANGE_TEXT = "service mode change is not allowed"
 
 
 def generate_service_name(entropy: Entropy) -> str:
@@ -174,7 +175,7 @@ def _validate_service_update(tx: Tx, request: UpdateService) -> Service:
         _check_port_conflicts(tx, spec, service.id)
     check_references(tx, spec)
     if type(spec.mode) is not type(service.spec.mode):
-        raise Unsupported("service mode change is not allowed")
+        raise Unsupported(MODE_CHANGE_TEXT)
     if spec.name != service.spec.name:
         raise Unsupported("renaming services is not supported")
     return service

@@ -197,10 +197,10 @@ async def _follow_trace(channel: socket.socket) -> None:
     """Stream the node's trace file to a channel, like `tail -f`, until the channel is closed."""
     with channel:
         tail = await asyncio.create_subprocess_exec(
-            *("tail", "--bytes=+1", "--follow", str(NODE_TRACE)),
+            "tail", "--bytes=+1", "--follow", str(NODE_TRACE),
             stdin=DEVNULL,
             stdout=channel.fileno(),
-        )
+        )  # fmt: skip
         closed = asyncio.Event()
         loop = asyncio.get_running_loop()
         loop.add_reader(channel, closed.set)  # The supervisor only ever sends EOF.

@@ -13,11 +13,11 @@ from simswarm.swarm.base.engine import HealthCheck
 
 _LOCAL_PROGRAMS = frozenset(
     (
-        *(":", "[", "[[", "]", "]]", "echo", "exit", "false", "printf", "sleep", "test", "true"),
-        *("awk", "cat", "cut", "date", "df", "find", "grep", "head", "ls", "stat", "tail"),
-        *("hostname", "kill", "netstat", "pgrep", "pidof", "ps", "ss", "touch", "wc"),
+        ":", "[", "[[", "]", "]]", "echo", "exit", "false", "printf", "sleep", "test", "true",
+        "awk", "cat", "cut", "date", "df", "find", "grep", "head", "ls", "stat", "tail",
+        "hostname", "kill", "netstat", "pgrep", "pidof", "ps", "ss", "touch", "wc",
     )
-)
+)  # fmt: skip
 """Programs that inspect only files, processes or the kernel's tables."""
 _PREFIX = re.compile(r"!|if|then|else|fi|exec|timeout|(ba|a)?sh|-.*|[0-9.]+s?|\w+=.*")
 """Words that can precede the name of a program, as in `timeout 2 sh -c PROGRAM`."""

@@ -28,9 +28,9 @@ NO_NETWORK = "client and service have no network in common"
 ALL_DROPPED = "the load balancer has dropped all nodes"
 """A cause of `NO_ENTRY`."""
 ERRORS = (
-    *(REFUSED, RESET, TIMED_OUT, NO_ROUTE, UNKNOWN_HOST, SERVER_ERROR),
-    *(NO_ENTRY, NO_MATCH, NO_NETWORK),
-)
+    REFUSED, RESET, TIMED_OUT, NO_ROUTE, UNKNOWN_HOST, SERVER_ERROR,
+    NO_ENTRY, NO_MATCH, NO_NETWORK,
+)  # fmt: skip
 """The errors with which a request can fail; conditions may name only these."""
 
 

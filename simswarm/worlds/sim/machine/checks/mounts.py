@@ -35,7 +35,8 @@ from simswarm.worlds.sim.machine.checks.syntax import (
 )
 
 _INVALID = 'invalid mount config for type "{}": '
-_NO_SOURCE = "bind source path does not exist: {}"
+NO_SOURCE_TEXT = "bind source path does not exist"
+_NO_SOURCE = NO_SOURCE_TEXT + ": {}"
 _KEY = "volumes"
 _NAME = "[a-zA-Z0-9][a-zA-Z0-9_.-]"
 _OPTION = "driver_opts."

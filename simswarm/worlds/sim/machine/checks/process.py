@@ -42,15 +42,16 @@ _CAPABILITY = re.compile(
 )
 _NEW_CAPABILITIES = ("CAP_BPF", "CAP_CHECKPOINT_RESTORE", "CAP_PERFMON")
 _ULIMITS = (
-    *("cpu", "fsize", "data", "stack", "core", "rss", "nproc", "nofile", "memlock", "as"),
-    *("locks", "sigpending", "msgqueue", "nice", "rtprio", "rttime"),
-)
+    "cpu", "fsize", "data", "stack", "core", "rss", "nproc", "nofile", "memlock", "as",
+    "locks", "sigpending", "msgqueue", "nice", "rtprio", "rttime",
+)  # fmt: skip
 """The ulimit names, ordered by their `RLIMIT_*` numbers."""
 _NAMESPACED_SYSCTL = re.compile(
     r"net\..*|fs\.mqueue\..*"
     r"|kernel\.(domainname|msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)"
 )
 _LIMITS = "deploy.resources.limits"
+TOO_MANY_CPUS_TEXT = "Range of CPUs is from 0.01 to"
 
 
 def check_working_directory(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
@@ -102,7 +103,7 @@ def check_resource_limits(config: ContainerConfig, machine: Machine) -> Iterator
         yield refuse(f"{_LIMITS}.memory", "Minimum memory limit allowed is 6MB")
     cpus = -(-machine.node.resources.nano_cpus // CPU)
     if 0 < cpus * CPU < config.nano_cpus:
-        text = "Range of CPUs is from 0.01 to {0}.00, as there are only {0} CPUs available"
+        text = TOO_MANY_CPUS_TEXT + " {0}.00, as there are only {0} CPUs available"
         yield refuse(f"{_LIMITS}.cpus", text, cpus)
 
 
