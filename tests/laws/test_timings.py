@@ -66,3 +66,28 @@ def test_the_timings_of_an_expectation_agree(law, scenarios):
         random = Random(number)
         scenario = generate_fault(random)
         assert list(law(scenario, simswarm.run(scenario), random)) == [], json.dumps(scenario)
+
+
+def test_a_deadline_in_the_middle_of_an_update_says_nothing_about_the_end():
+    deploy = {"mode": "global", "restart_policy": {"condition": "none"}}
+    scenario = {
+        "simswarm": 1,
+        "begin": "converged",
+        "cluster": {"managers": 1, "workers": 2},
+        "stack": {"services": {"web": {"image": "web:1", "deploy": deploy}}},
+        "events": [
+            {"at": "1s", "container": {"target": "web.w1", "exit": 1}},
+            {"id": "release", "at": "5s", "update": {"service": "web", "image": "web:2"}},
+        ],
+        "expect": [
+            {
+                "name": "early",
+                "placement": {"service": "web", "never": "w1", "after": "release", "within": "1s"},
+            },
+            {"name": "late", "placement": {"service": "web", "never": "w1", "during": "end"}},
+        ],
+        "until": "30s",
+    }
+    run = simswarm.run(scenario)
+    assert [result.verdict for result in run.expectations] == ["pass", "fail"]
+    assert list(check_end(scenario, run, Random(1))) == []

@@ -10,6 +10,7 @@ from math import ceil
 from random import Random
 
 import simswarm
+from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.results.run import Run
 from simswarm.worlds.sim.machine.containers import LOST
 from tests.laws.scenarios import Document
@@ -103,6 +104,7 @@ def check_end(scenario: Document, run: Run, random: Random) -> Iterator[str]:
         if entry["name"] in passed and entry.keys() & {"spread", "placement"}
         if _get_keys(entry).get("after", "").partition(" + ")[0] == last["id"]
         if not _has_later_cause(scenario, run, passed[entry["name"]].at)
+        if not _was_update_unfinished(run, passed[entry["name"]])
     ]
     for result in _rerun(scenario, run, again).expectations if again else ():
         if result.verdict != "pass":
@@ -110,6 +112,14 @@ def check_end(scenario: Document, run: Run, random: Random) -> Iterator[str]:
                 f"{result.name} passes ({passed[result.name].message}), "
                 f"but gives {result.verdict} at the end ({result.message})"
             )
+
+
+def _was_update_unfinished(run: Run, result: ExpectationResult) -> bool:
+    """Return True if the tasks at the deadline decided, because an update was still in progress."""
+    # Any earlier pass has a measured time.
+    return result.measured is None and any(
+        record.kind == "service.update" and record.t > result.at for record in run._records
+    )
 
 
 def _has_later_cause(scenario: Document, run: Run, time: float) -> bool:
