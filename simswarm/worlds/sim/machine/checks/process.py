@@ -51,7 +51,8 @@ _NAMESPACED_SYSCTL = re.compile(
     r"|kernel\.(domainname|msgmax|msgmnb|msgmni|sem|shmall|shmmax|shmmni|shm_rmid_forced)"
 )
 _LIMITS = "deploy.resources.limits"
-TOO_MANY_CPUS_TEXT = "Range of CPUs is from 0.01 to"
+TOO_MANY_CPUS_TEXT = "CPUs available"
+"""The end of the error, which is the same in all engine versions."""
 
 
 def check_working_directory(config: ContainerConfig, _: Machine) -> Iterator[Refusal]:
@@ -103,7 +104,7 @@ def check_resource_limits(config: ContainerConfig, machine: Machine) -> Iterator
         yield refuse(f"{_LIMITS}.memory", "Minimum memory limit allowed is 6MB")
     cpus = -(-machine.node.resources.nano_cpus // CPU)
     if 0 < cpus * CPU < config.nano_cpus:
-        text = TOO_MANY_CPUS_TEXT + " {0}.00, as there are only {0} CPUs available"
+        text = "Range of CPUs is from 0.01 to {0}.00, as there are only {0} " + TOO_MANY_CPUS_TEXT
         yield refuse(f"{_LIMITS}.cpus", text, cpus)
 
 
