@@ -63,7 +63,7 @@ def _open_validated_bundle(path: Path) -> Bundle:
 
 def warn_of_other_model_versions(*bundles: Bundle) -> None:
     """Warn of each bundle that was made by another model version."""
-    from simswarm.runner.results.result import MODEL_VERSION
+    from simswarm.swarm.base.model_version import MODEL_VERSION
 
     for bundle in bundles:
         if (recorded := bundle.meta.get("model_version")) != MODEL_VERSION:
