@@ -294,11 +294,11 @@ def test_replay_to_a_moment_marks_the_tasks_of_a_lost_node(cli):
 )
 @pytest.mark.slow
 def test_repeating_or_comparing_a_run_of_another_model_version_warns(cli, monkeypatch, command):
-    from simswarm.runner.results import result
+    from simswarm.swarm.base import model_version
 
-    made = result.MODEL_VERSION
+    made = model_version.MODEL_VERSION
     cli("run", "tiny.yaml", "-q")
-    monkeypatch.setattr(result, "MODEL_VERSION", 99)
+    monkeypatch.setattr(model_version, "MODEL_VERSION", 99)
     warning = f"made by model version {made}, but this is model version 99"
     assert warning in cli(*command.split(), "-q")[2]
 
