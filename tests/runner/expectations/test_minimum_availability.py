@@ -40,6 +40,34 @@ def test_only_a_failure_in_the_first_deploy_suggests_beginning_later(expectation
     assert ("begin: converged" in result.message) == has_hint
 
 
+SINGLE = """\
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 0}
+stack: {services: {api: {image: api}}}
+until: 8s
+"""
+
+
+@pytest.mark.parametrize("action", ["remove: api", "scale: {api: 0}"])
+def test_a_percentage_counts_at_least_one_desired_task(action):
+    (result,) = simswarm.run(
+        f"{SINGLE}events: [{{at: 1s, {action}}}]\n"
+        "expect: [availability: {service: api, min: 50%}]"
+    ).expectations
+    assert (result.verdict, result.measured) == ("fail", 0)
+    assert "with the service removed or scaled to 0" in result.message
+
+
+@pytest.mark.parametrize(("name", "verdict"), [("later", "fail"), ("latre", "undecided")])
+def test_a_percentage_fails_before_a_service_exists_unless_it_never_does(name, verdict):
+    (result,) = simswarm.run(
+        f"{SINGLE}events: [{{at: 2s, docker: service create -d --name later api}}]\n"
+        f"expect: [availability: {{service: {name}, min: 100%, during: 0s..1s}}]"
+    ).expectations
+    assert result.verdict == verdict
+
+
 GLOBAL = """\
 simswarm: 1
 begin: converged
