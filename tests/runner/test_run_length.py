@@ -159,6 +159,27 @@ def test_the_limit_leaves_undecided_only_what_a_longer_run_could_change():
         assert "the update of web was still under way after 30m; set `until`" in result.message
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("event", "managers"),
+    [
+        ({"slow": {"target": "w1", "service_time": "8s"}}, 1),
+        ({"slow": {"target": "w1", "service_time": "30s"}, "for": "6s"}, 1),
+        ({"slow": {"target": "m3", "service_time": "1s"}}, 3),
+    ],
+    ids=["missed heartbeat", "step that outlasts the fault", "growing queue"],
+)
+def test_a_run_waits_until_a_slow_node_is_detected(event, managers):
+    ready = {"always": "nodes.all(name, nodes[name].status == 'ready')"}
+    done = run({"at": "1s", **event}, expect=[ready], cluster={"managers": managers, "workers": 1})
+    assert done.verdict == "fail"
+
+
+def test_a_node_that_is_no_longer_slow_prolongs_nothing():
+    slow = {"at": "1s", "slow": {"target": "w1", "service_time": "100ms"}, "for": "1s"}
+    assert get_end(run(slow, expect=[AVAILABLE])) < 15
+
+
 def test_an_endless_fault_prolongs_nothing():
     kill = {"every": "4s", "container": {"target": "web.1", "exit": 1}, "may_fail": True}
     assert get_end(run(kill, expect=[AVAILABLE])) < 70
