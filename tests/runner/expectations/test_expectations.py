@@ -271,6 +271,9 @@ def test_a_task_count_must_be_reached_in_time(stage):
     stage.wait(4)
     stage.up(2)
     stage.look()
+    stage.wait(8.9)
+    assert checker.verdict is None
+    stage.wait(9)
     assert checker.outcome().message == "2 after 4.0 s (within 10 s, margin 6.0 s)"
 
 

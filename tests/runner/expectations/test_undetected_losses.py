@@ -87,7 +87,7 @@ def test_a_cluster_waits_for_the_replacement_of_a_task_that_is_cut_off():
     assert swarm.advance(until="converged") > start + 10
 
 
-def test_a_leftover_count_is_withdrawn_if_its_node_is_marked_down_while_it_boots():
+def test_a_leftover_count_ends_if_its_node_is_marked_down_while_it_boots():
     run = simswarm.run("""
 simswarm: 1
 begin: converged
@@ -100,7 +100,7 @@ until: 105s
     assert run.verdict == "fail"
 
 
-def test_a_later_fault_withdraws_no_pass_while_an_earlier_one_is_undetected():
+def test_a_later_fault_excuses_nothing_while_an_earlier_one_is_undetected():
     run = simswarm.run("""
 simswarm: 1
 begin: converged
@@ -110,4 +110,4 @@ events: [{id: cut, at: 1s, partition: [[w1]]}, {at: 3s, crash: m1}]
 expect: [{eventually: nodes.m1.up, after: cut, within: 5s}]
 until: 10s
 """)
-    assert run.verdict == "pass"
+    assert run.verdict == "fail"

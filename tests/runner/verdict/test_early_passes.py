@@ -26,7 +26,7 @@ expect: [converged: {settings}]
 
 
 @pytest.mark.parametrize("seen_by", ["both", "managers", "engines"])
-def test_a_count_from_before_a_crash_is_withdrawn_and_its_return_is_measured(seen_by):
+def test_a_count_from_before_a_crash_does_not_pass_and_its_return_is_measured(seen_by):
     run = simswarm.run(f"""\
 simswarm: 1
 cluster: {{managers: 1, workers: 1}}
@@ -74,7 +74,7 @@ def test_a_state_that_a_fault_ends_permanently_does_not_pass(condition, verdict)
     assert run.verdict == verdict
 
 
-def test_a_count_that_is_already_true_at_a_later_fault_is_withdrawn_after_the_deadline():
+def test_a_count_that_is_already_true_at_a_later_fault_must_outlast_its_detection():
     run = simswarm.run("""\
 simswarm: 1
 cluster: {managers: 1, workers: 2}
