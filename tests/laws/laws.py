@@ -29,7 +29,13 @@ from simswarm.sweeps.notes import list_checks_not_passed
 from simswarm.sweeps.sweep import plan
 from simswarm.worlds.sim.machine.containers import LOST
 from tests.laws.scenarios import Document
-from tests.laws.timings import check_closed_window, check_end, check_missing_deadline
+from tests.laws.timings import (
+    check_closed_window,
+    check_end,
+    check_missing_deadline,
+    check_shorter_deadline,
+    check_unused_label,
+)
 
 # ── 1. A longer run agrees ───────────────────────────────────────────────────────────────────
 
@@ -254,5 +260,7 @@ LAWS = (
     check_closed_window,
     check_missing_deadline,
     check_end,
+    check_shorter_deadline,
+    check_unused_label,
     check_phases,
 )

@@ -16,6 +16,7 @@ RELEASES = (
     {"healthy": "70s"},
     {"healthy": "never"},
     {"pull": "missing"},
+    {"start": "fail"},
     {"exit": {"after": "3s", "code": 1}},
     {"exit": {"after": "90s", "code": 1}},
 )
@@ -132,13 +133,16 @@ def _generate_action(random: Random, scenario: Document, number: int) -> Documen
             return {"partition": [[node]], **duration}
         case "crash" if node in ("w1", "w2") and random.randrange(2):
             return {"crash": {"target": node, "lose": "disk"}, "for": "8s"}
+        case "crash" if node in ("w1", "w2") and random.randrange(3):
+            return {"crash": {"target": node, "graceful": True}, **duration}
         case _:
             return {kind: node, **duration}
 
 
 def _may_stop_manager(event: Document) -> bool:
     target = event.get("crash") or event.get("pause") or event.get("partition", [["w"]])[0][0]
-    return isinstance(target, str) and not target.startswith("w")  # Only workers lose disks.
+    # A crash with options, a lost disk or a clean shutdown, is always that of a worker.
+    return isinstance(target, str) and not target.startswith("w")
 
 
 def _generate_expectations(random: Random, scenario: Document) -> list[Document]:

@@ -1,19 +1,25 @@
 """The laws that relate the timings of one expectation, as checks of one scenario.
 
-Each check yields a description of every violation. Events and windows lie on whole seconds.
+Each check yields a description of every violation. A function `compare_…` also yields an empty
+message for each comparison that agrees. A scenario's events and windows lie on whole seconds.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
+from functools import lru_cache
 from math import ceil
 from random import Random
 
 import simswarm
-from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.results.run import Run
 from simswarm.worlds.sim.machine.containers import LOST
+from tests.laws.idleness import is_busy
 from tests.laws.scenarios import Document
+
+LASTING_KINDS = {"running", "spread", "placement"}
+"""The kinds of expectation whose state must last, if they have a deadline."""
 
 
 def _get_keys(entry: Document) -> Document:
@@ -96,6 +102,11 @@ def check_missing_deadline(scenario: Document, run: Run, random: Random) -> Iter
 
 def check_end(scenario: Document, run: Run, random: Random) -> Iterator[str]:
     """Check at the end each `spread` or `placement` that passed when nothing else was to come."""
+    return filter(None, compare_with_end(scenario, run, random))
+
+
+def compare_with_end(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Yield a message for each pass to which law 7 applies."""
     last = scenario["events"][-1]
     passed = {result.name: result for result in run.expectations if result.verdict == "pass"}
     again = [
@@ -104,22 +115,15 @@ def check_end(scenario: Document, run: Run, random: Random) -> Iterator[str]:
         if entry["name"] in passed and entry.keys() & {"spread", "placement"}
         if _get_keys(entry).get("after", "").partition(" + ")[0] == last["id"]
         if not _has_later_cause(scenario, run, passed[entry["name"]].at)
-        if not _was_update_unfinished(run, passed[entry["name"]])
     ]
     for result in _rerun(scenario, run, again).expectations if again else ():
-        if result.verdict != "pass":
+        if result.verdict == "pass":
+            yield ""
+        else:
             yield (
                 f"{result.name} passes ({passed[result.name].message}), "
                 f"but gives {result.verdict} at the end ({result.message})"
             )
-
-
-def _was_update_unfinished(run: Run, result: ExpectationResult) -> bool:
-    """Return True if the tasks at the deadline decided, because an update was still in progress."""
-    # Any earlier pass has a measured time.
-    return result.measured is None and any(
-        record.kind == "service.update" and record.t > result.at for record in run._records
-    )
 
 
 def _has_later_cause(scenario: Document, run: Run, time: float) -> bool:
@@ -141,3 +145,96 @@ def _has_later_cause(scenario: Document, run: Run, time: float) -> bool:
         if record.get("exit_code") != LOST
     ]
     return any(at > time for at in (*undone, *returned, *crashed))
+
+
+# ── 8. A shorter deadline turns no failure into a pass ───────────────────────────────────────
+
+
+def check_shorter_deadline(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Give less time to each `running`, `spread` or `placement` that fails after a single event."""
+    return filter(None, compare_with_shorter_deadlines(scenario, run, random))
+
+
+def compare_with_shorter_deadlines(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Yield a message for each failure to which law 8 applies, with each of two deadlines."""
+    scenario, run = _reduce_to_single_event(scenario, run)
+    failed = _list_failed(scenario, run)
+    for within in (random.choice(["1s", "3s", "5s"]), random.choice(["10s", "20s", "40s"])):
+        # Each deadline has its own run, because a longer deadline would prolong that run.
+        expect = [
+            _retime(entry, entry["name"], after=_get_keys(entry)["after"], within=within)
+            for entry in failed
+        ]
+        yield from _compare_failures(run, scenario | {"expect": expect}, f"within {within}")
+
+
+def _reduce_to_single_event(scenario: Document, run: Run) -> tuple[Document, Run]:
+    """Return a scenario that meets the preconditions of laws 8 and 9, and its run.
+
+    The scenario keeps only its first event, without `for`, and has no `needs`. Each `running`,
+    `spread` and `placement` gets two minutes from that event, or from its offset.
+    """
+    event = {key: value for key, value in scenario["events"][0].items() if key != "for"}
+    expect = []
+    for entry in scenario["expect"]:
+        if entry.keys() & LASTING_KINDS:
+            _, plus, offset = _get_keys(entry).get("after", "").partition(" + ")
+            after = event["id"] + plus + offset
+            expect.append(_retime(entry, entry["name"], after=after, within="2m"))
+    reduced = {key: scenario[key] for key in scenario if key not in ("applications", "traffic")}
+    reduced |= {"events": [event], "expect": expect}
+    return reduced, _run_once(json.dumps(reduced)) if expect else run
+
+
+@lru_cache(maxsize=1)
+def _run_once(scenario: str) -> Run:
+    """Run a scenario in JSON, unless the previous law has just done so."""
+    return simswarm.run(json.loads(scenario))
+
+
+def _list_failed(scenario: Document, run: Run) -> list[Document]:
+    failed = {result.name for result in run.expectations if result.verdict == "fail"}
+    return [entry for entry in scenario["expect"] if entry["name"] in failed]
+
+
+def _compare_failures(run: Run, edited: Document, edit: str) -> Iterator[str]:
+    """Yield a message for each expectation of an edited scenario, all of which failed in a run."""
+    failures = {result.name: result.message for result in run.expectations}
+    for result in simswarm.run(edited).expectations if edited["expect"] else ():
+        if result.verdict == "pass":
+            yield (
+                f"{result.name} fails ({failures[result.name]}), "
+                f"but passes {edit} ({result.message}) in {json.dumps(edited)}"
+            )
+        else:
+            yield ""
+
+
+# ── 9. An unused label turns no failure into a pass ──────────────────────────────────────────
+
+
+def check_unused_label(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Label a node while Swarm works on a single event, after which an expectation fails."""
+    return filter(None, compare_with_unused_label(scenario, run, random))
+
+
+def compare_with_unused_label(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Yield a message for each failure to which law 9 applies, with each of up to two labels."""
+    scenario, run = _reduce_to_single_event(scenario, run)
+    failed = _list_failed(scenario, run)
+    (event,) = scenario["events"]
+    if not failed or (start := _resolve_time(event["id"], run)) is None:
+        return
+    for delays in ((0.5, 1.5, 2.5), (4, 6, 9, 13, 20, 30, 45, 70, 100)):
+        busy = {
+            time: expect
+            for time in (start + delay for delay in delays)
+            if time < run.result["simulated_seconds"]
+            if (expect := [e for e in failed if is_busy(run, _get_keys(e)["service"], time)])
+        }
+        if busy:
+            time = random.choice(list(busy))
+            # The command fails if the event has left no leader.
+            label = {"at": f"{time}s", "label": {"m1": {"unused": "yes"}}, "may_fail": True}
+            edited = scenario | {"events": [event, label], "expect": busy[time]}
+            yield from _compare_failures(run, edited, f"with a label at {time} s")
