@@ -174,6 +174,14 @@ def test_a_service_can_be_removed_and_created_again_between_two_snapshots():
     assert state.services_by_name["web"].service.id == "new"
 
 
+@pytest.mark.parametrize(("state", "exits"), [(TaskState.FAILED, 1), (TaskState.SHUTDOWN, 0)])
+def test_an_exit_counts_although_the_orchestrator_has_reacted_before_the_next_poll(state, exits):
+    ended = task(state, 6 * SECOND) | {"DesiredState": "shutdown"}
+    tasks = task(TaskState.RUNNING, 5 * SECOND), ended
+    facts = committed(*(Snapshot([one], [service()], [node()]) for one in tasks))
+    assert len(facts.services_by_name["web"].exits) == exits
+
+
 class FakeManager:
     """A leader without objects, which may hang."""
 
@@ -356,3 +364,24 @@ expect:
         change.get("assigned") for change in changes if change.get("desired") == "shutdown"
     ] == ["w1"]
     assert not folder.exists
+
+
+@pytest.mark.live
+@pytest.mark.slow
+def test_a_dockerd_that_shuts_down_delays_convergence(machine, tmp_path):
+    text = """
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack:
+  services:
+    web:
+      image: simswarm-test/absent:1
+      command: [sleep, infinity]
+      deploy: {endpoint_mode: dnsrr, placement: {constraints: [node.role == worker]}}
+events: [{id: stop, at: 1s, crash: {target: w1, graceful: true}}]
+expect: [converged: {after: stop, within: 1s, stable: 1s}]
+until: 4s
+"""
+    folder = StateFolder("docker-test", tmp_path / "live")
+    done = run_live(scenario_of(tmp_path, text), folder, LiveOptions("docker"), print)
+    assert done.expectations[0].message == "the run ended before Swarm had noticed the loss of w1"

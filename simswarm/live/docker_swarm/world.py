@@ -30,7 +30,7 @@ from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace.consensus import NewClusterForced
 from simswarm.swarm.base.trace.faults import Fate, Lose
-from simswarm.swarm.base.trace.nodes import NodeLeft
+from simswarm.swarm.base.trace.nodes import NodeLeft, NodeStopping
 from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.model.objects import NodeDescription
@@ -243,9 +243,10 @@ class DockerWorld(RealTimeWorld):
         return True
 
     def shut_down(self, name: str) -> None:
-        """Ask a node's dockerd to stop gracefully, unless it is down."""
-        if self.host(name).up:
+        """Ask a node's dockerd to stop gracefully, unless it is down or stopping."""
+        if self.host(name).up and not self.is_stopping(name):
             self._stopping.add(name)
+            self.observe(name, NodeStopping(containers=self._containers.count_running(name)))
             self.fleet.tell(name, commands.Signal("engine", "SIGTERM"))
 
     def _stop_dockerd(self, node: DockerNode, command: commands.PowerOff | commands.Kill) -> None:

@@ -23,6 +23,10 @@ class ContainerRecords:
         self._running: dict[str, dict[str, ContainerChanged]] = {}
         """The `start` record of each running container, by node and task id."""
 
+    def count_running(self, node: str) -> int:
+        """Count the containers that run on a node."""
+        return len(self._running.get(node, ()))
+
     def complete_entry(self, node: str, entry: Observed) -> list[Observed]:
         """Buffer a trace entry if necessary, and return the entries that can now be recorded."""
         running = self._running.setdefault(node, {})
