@@ -178,6 +178,15 @@ def test_a_leftover_must_last_until_the_deadline(kind):
     assert LEFTOVER in result.message
 
 
+@pytest.mark.parametrize("kind", RECOVERIES)
+def test_a_leftover_must_outlast_the_first_crash_of_a_release(kind):
+    deploy = f"{ON_WORKERS}, update_config: {{order: start-first, parallelism: 0}}"
+    image = "exit: {after: 40s, code: 1}"
+    assert (
+        check(kind % "after: it, within: 5s", RELEASE, deploy=deploy, image=image).verdict == "fail"
+    )
+
+
 def test_a_pass_of_converged_is_undecided_if_the_run_ends_unconverged():
     result = check_dependent_service("converged: {service: web, %s}", "10s")
     assert result.verdict == "undecided"
