@@ -81,6 +81,36 @@ def test_a_failure_to_converge_reports_the_reason():
         swarm.advance("20s", until="converged")
 
 
+def test_a_wait_takes_the_monitoring_period_from_the_last_action():
+    swarm = Cluster(1, 0, stack={"services": {"web": {"image": "nginx"}}}, begin="converged")
+    swarm.advance(10)
+    swarm.act(label={"m1": {"unused": "yes"}})
+    assert swarm.advance("1s", until="converged") == pytest.approx(15, abs=0.02)
+    assert swarm.advance(until="converged") < 15.1
+
+
+def test_a_process_that_keeps_acting_does_not_prolong_a_wait():
+    swarm = Cluster(1, 0, stack={"services": {"web": {"image": "nginx"}}}, begin="converged")
+
+    def label_repeatedly():
+        while True:
+            yield swarm.env.docker(f"node update --label-add time={swarm.now:.0f} m1")
+            yield swarm.env.timeout(1)
+
+    swarm.env.process(label_repeatedly())
+    assert swarm.advance(until="converged") < 7
+
+
+def test_a_wait_outlasts_a_write_that_takes_longer_than_the_monitoring_period():
+    deploy = {"placement": {"constraints": ["node.role == worker"]}}
+    swarm = Cluster(1, 1, stack={"services": {"web": {"image": "nginx", "deploy": deploy}}})
+    swarm.advance(until="converged")
+    swarm.act(disk={"target": "m1", "slow": "6s"})
+    swarm.act(drain="w1")
+    with pytest.raises(NotConverged):
+        swarm.advance("30s", until="converged")
+
+
 def test_the_same_calls_give_the_same_digest():
     def play(seed: int) -> str:
         swarm = Cluster(3, 1, seed=seed, stack={"services": {"a": {"image": "nginx"}}})

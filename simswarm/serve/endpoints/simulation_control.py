@@ -16,6 +16,7 @@ from simswarm.docker.client.command import ScriptedCommand
 from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.files.yamltext import Document
+from simswarm.runner.convergence_wait import ConvergenceWait
 from simswarm.runner.implied_settings import depends_on_gossip
 from simswarm.runner.interactive import NotConverged
 from simswarm.scenario.grammar.durations import LONGEST_RUN
@@ -55,7 +56,7 @@ async def _get_simulation_status(request: ApiRequest) -> JsonObject:
         "speed": "max" if session.speed == MAX else session.speed,
         "digest": session.world.digest,
         "leader": session.runner.state.truth.leader or None,
-        "converged": simulation.convergence.is_stable(session.now),
+        "converged": not ConvergenceWait(simulation).explain_unconverged(session.now),
         "violations": list_violations(session),
         "failures": [
             failure.reason for failure in session.runner.state.event_log.find_known_failures()
