@@ -22,6 +22,16 @@ def test_a_swarm_is_up_and_takes_docker_commands():
     assert swarm.docker("service scale web=4") == "web scaled to 4"
 
 
+def test_healthy_counts_the_containers_and_running_what_the_managers_believe():
+    stack = {"services": {"web": {"image": "nginx", "deploy": {"replicas": 2}}}}
+    swarm = Cluster(1, 1, stack=stack, begin="converged")
+    assert swarm.services["web"]["healthy"] == 2
+    swarm.crash("w1")
+    swarm.advance("5s")
+    for services in (swarm.services, simswarm.run(swarm.scenario()).result["services"]):
+        assert (services["web"]["running"], services["web"]["healthy"]) == (2, 1)
+
+
 def test_time_advances_only_on_request():
     swarm = Cluster(1, 0)
     assert swarm.advance(2.5) == 2.5
