@@ -1,12 +1,12 @@
 """Tools for testing with simulated swarms: a pytest plugin, and property-based testing support.
 
-    from simswarm.testing import raft_runs, scenarios, simulate, faults, SwarmMachine
+    from simswarm.testing import raft_runs, scenarios, simulate, faults
 
 Names are loaded when they are first used, because they need hypothesis or the extra `serve`.
 
 Reading order: `plugin` (the fixtures), `cluster` (a swarm that a test controls), `failures` (the
-report of a failed test), `drawn_faults`, `strategies`, `raft_examples`, `raft_failures` and
-`machine` (hypothesis). `docker_swarm` is a swarm behind the Engine API.
+report of a failed test), `drawn_faults`, `strategies`, `raft_examples` and `raft_failures`
+(hypothesis). `docker_swarm` is a swarm behind the Engine API.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from simswarm.testing.docker_swarm import DockerSwarm as DockerSwarm
     from simswarm.testing.docker_swarm import SimulationControlError as SimulationControlError
     from simswarm.testing.drawn_faults import faults as faults
-    from simswarm.testing.machine import SwarmMachine as SwarmMachine
     from simswarm.testing.profile import SETTINGS as SETTINGS
     from simswarm.testing.raft_examples import raft_runs as raft_runs
     from simswarm.testing.strategies import scenarios as scenarios
@@ -27,7 +26,6 @@ _MODULES = {
     "DockerSwarm": "simswarm.testing.docker_swarm",
     "SimulationControlError": "simswarm.testing.docker_swarm",
     "ToolRequest": "simswarm.serve.api_faults",
-    "SwarmMachine": "simswarm.testing.machine",
     "faults": "simswarm.testing.drawn_faults",
     "raft_runs": "simswarm.testing.raft_examples",
     "scenarios": "simswarm.testing.strategies",
@@ -35,7 +33,7 @@ _MODULES = {
 }
 
 
-_HYPOTHESIS_NAMES = ("SETTINGS", "SwarmMachine", "faults", "raft_runs", "scenarios", "simulate")
+_HYPOTHESIS_NAMES = ("SETTINGS", "faults", "raft_runs", "scenarios", "simulate")
 _SERVE_NAMES = ("DockerSwarm", "SimulationControlError")
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hypothesis import __version__, currently_in_test_context, reproduce_failure
+from hypothesis import __version__, currently_in_test_context, is_hypothesis_test, reproduce_failure
 from hypothesis.control import current_build_context
 from hypothesis.core import encode_failure
 from hypothesis.stateful import RuleBasedStateMachine
@@ -38,5 +38,7 @@ def get_example_encoder() -> Callable[[], str] | None:
 
 def restrict_to_example(example: str, test: Callable[..., object]) -> None:
     """Make a test, or the state machine that it runs, try this example and no other."""
-    for target in (test, RuleBasedStateMachine):
-        reproduce_failure(__version__, example.encode())(target)
+    reproduce = reproduce_failure(__version__, example.encode())
+    reproduce(RuleBasedStateMachine)
+    if is_hypothesis_test(test):  # Hypothesis refuses the decorator on any other test.
+        reproduce(test)

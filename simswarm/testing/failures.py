@@ -102,9 +102,8 @@ def _find_ineffective_actions(runs: Iterable[_RegisteredRun]) -> dict[str, str]:
 
     found: dict[str, str] = {}
     for run in runs:
-        swarm = getattr(run.source, "swarm", run.source)  # A `SwarmMachine` registers itself.
-        if isinstance(swarm, Cluster):
-            found |= swarm.find_ineffective_actions()
+        if isinstance(run.source, Cluster):
+            found |= run.source.find_ineffective_actions()
     return found
 
 

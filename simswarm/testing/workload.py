@@ -106,11 +106,11 @@ def build_final_commands(
     drained = dict.fromkeys(event["drain"] for event in events if "drain" in event)
     changed = [name for event in events for name in _list_changed_services(event)]
     commands = [f"node update --availability active {node}" for node in drained]
-    commands += [build_restore_command(service) for service in services if service.name in changed]
+    commands += [_build_restore_command(spec) for spec in services if spec.name in changed]
     return [{"docker": {"command": command, "retry": "1s"}} for command in commands]
 
 
-def build_restore_command(service: ServiceSpec) -> str:
+def _build_restore_command(service: ServiceSpec) -> str:
     """Return the forced update command that restores a service's image and replica count."""
     flags = f"--force --image {service.task.container.image}"
     if isinstance(service.mode, Replicated):

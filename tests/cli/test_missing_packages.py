@@ -91,7 +91,7 @@ def test_the_install_command_fits_the_environment(
 
 
 @pytest.mark.parametrize(
-    "code", ["from simswarm import lab; lab.plans", "from simswarm.testing import SwarmMachine"]
+    "code", ["from simswarm import lab; lab.plans", "from simswarm.testing import scenarios"]
 )
 @pytest.mark.slow
 def test_a_module_names_the_extra_it_misses(code, tmp_path):

@@ -1,10 +1,9 @@
-"""A command that `act` or `do` sends can't fail unnoticed."""
+"""A command that `act` sends can't fail unnoticed."""
 
 import pytest
 
 from simswarm.runner.cluster import Cluster, CommandFailed
 from simswarm.swarm.base.errors import NotFound
-from simswarm.testing import SwarmMachine
 
 
 def test_a_refused_command_is_raised_once_by_the_next_advance():
@@ -23,14 +22,3 @@ def test_a_fault_of_the_leader_is_refused_while_there_is_no_leader():
     with pytest.raises(NotFound, match="'leader' matched no node"):
         swarm.crash("leader")
     swarm.act(crash="leader", may_fail=True)
-
-
-def test_a_refused_command_fails_the_example_of_a_machine():
-    class Single(SwarmMachine):
-        managers, workers = 1, 0
-
-    machine = Single()
-    machine.form(seed=1)
-    machine.do(demote="m1")
-    with pytest.raises(CommandFailed, match="last manager"):
-        machine.teardown()

@@ -83,21 +83,22 @@ def test_it(new_swarm, seed):
 
 MACHINE_MISSES = """
 from hypothesis import settings
-from hypothesis.stateful import rule
-from simswarm.testing import SETTINGS, SwarmMachine
+from hypothesis.stateful import RuleBasedStateMachine, rule, run_state_machine_as_test
+from simswarm.testing import SETTINGS
 
-class Machine(SwarmMachine):
-    managers, workers = 1, 0
-    deploy = scale = update = rollback = remove = crash = restart = pause = resume = None
-    partition = heal = drain = activate = advance = None
+def test_it(new_swarm):
+    class Machine(RuleBasedStateMachine):
+        def __init__(self):
+            super().__init__()
+            self.swarm = new_swarm(1, 0)
 
-    @rule()
-    def cut(self):
-        self.do(partition=[["m1"]])
+        @rule()
+        def cut(self):
+            self.swarm.partition("m1")
 
-TestMachine = Machine.TestCase
-# A random example sometimes ends before its first rule.
-TestMachine.settings = settings(SETTINGS, max_examples=3, stateful_step_count=3, derandomize=True)
+    # A random example sometimes ends before its first rule.
+    few = settings(SETTINGS, max_examples=3, stateful_step_count=3, derandomize=True)
+    run_state_machine_as_test(Machine, settings=few)
 """
 
 

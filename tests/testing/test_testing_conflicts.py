@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.swarm.base.errors import InvalidSpec
-from simswarm.testing import SwarmMachine, faults, scenarios
+from simswarm.testing import faults, scenarios
 
 STACK = {"services": {"web": {"image": "nginx"}}}
 
@@ -35,11 +35,3 @@ def test_a_fault_needs_to_be_possible_in_only_one_of_the_sizes():
 def test_a_list_of_impossible_faults_is_refused():
     with pytest.raises(InvalidSpec, match="disk_loss"):
         faults(["m1"], [faults.disk_loss])
-
-
-def test_a_machine_refuses_a_cluster_setting_that_is_an_attribute():
-    class Machine(SwarmMachine):
-        settings_of_cluster = {"managers": 5}  # noqa: RUF012
-
-    with pytest.raises(InvalidSpec, match="class attribute managers"):
-        Machine().form(1)

@@ -86,9 +86,9 @@ def test_few(new_swarm, replicas):
     assert len(swarm.tasks("web")) < 4
 """
 OWN_CHECKS = """
-from hypothesis import Phase, given, settings
-from hypothesis.stateful import invariant
-from simswarm.testing import SwarmMachine, faults, scenarios, simulate
+from hypothesis import Phase, given, settings, strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, rule, run_state_machine_as_test
+from simswarm.testing import faults, scenarios, simulate
 import os, pytest
 
 # when the command is repeated, a search would only try the simplest example, which passes
@@ -106,16 +106,14 @@ def test_calm(scenario):
     simulate(scenario)
     assert len(scenario.events) == 1, "something happened"
 
-class Mine(SwarmMachine):
-    managers, workers = 1, 0
-    deploy = drain = pause = advance = None
+def test_machine(new_swarm):
+    class Mine(RuleBasedStateMachine):
+        @rule(seed=st.integers(0, 99))
+        def crash(self, seed):
+            new_swarm(1, 0, seed).crash("m1")
+            assert seed == 0, "a node is down"
 
-    @invariant()
-    def nothing_is_down(self):
-        assert not self.down or self.swarm.seed == 0, "a node is down"
-
-TestMine = Mine.TestCase
-TestMine.settings = settings(SEARCH, stateful_step_count=3)
+    run_state_machine_as_test(Mine, settings=settings(SEARCH, stateful_step_count=1))
 
 @pytest.mark.simswarm(seedz=3)
 def test_key(swarm): ...
@@ -374,7 +372,7 @@ def own_checks(tmp_path_factory):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("test", "message"),
-    [("test_calm", "something happened"), ("TestMine.runTest", "a node is down")],
+    [("test_calm", "something happened"), ("test_machine", "a node is down")],
 )
 def test_the_command_repeats_a_failure_of_the_tests_own_checks(own_checks, test, message):
     lines = own_checks.three(test)

@@ -16,9 +16,9 @@ from simswarm.runner.faults.random_stream import RandomStream
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.swarm.raft.raft import Raft
 from simswarm.testing import SETTINGS, faults, scenarios, simulate
-from simswarm.testing.machine import FAULT_ACTIONS
 from simswarm.testing.workload import build_final_commands, drop_updates_if_disk_is_lost
 
+FAULT_ACTIONS = ("crash", "pause", "partition", "link", "slow", "disk", "clock")
 QUIET = settings(
     database=None,
     derandomize=True,

@@ -9,13 +9,12 @@ from pathlib import Path
 import docker
 import pytest
 from hypothesis import given, settings
-from hypothesis.stateful import run_state_machine_as_test
 
 import simswarm
 from simswarm import lab
-from simswarm.testing import SwarmMachine, faults, scenarios, simulate
+from simswarm.testing import faults, scenarios, simulate
 
-ONE_EXAMPLE = settings(max_examples=1, stateful_step_count=1, deadline=None, derandomize=True)
+ONE_EXAMPLE = settings(max_examples=1, deadline=None, derandomize=True)
 
 
 def test_the_package_is_the_installed_one():
@@ -37,10 +36,6 @@ def test_every_public_name_loads_and_no_submodule_can_shadow_it(suffix):
 def test_the_strategies_generate_scenarios_and_faults(scenario, events):
     assert simulate(scenario).verdict == "pass"
     assert events
-
-
-def test_the_state_machine_keeps_the_invariants():
-    run_state_machine_as_test(SwarmMachine, settings=ONE_EXAMPLE)
 
 
 def test_the_plugin_serves_the_engine_api(docker_swarm):
