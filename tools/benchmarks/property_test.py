@@ -23,7 +23,7 @@ def measure(hypothesis_seed: int) -> float:
     """Run the test once, and return its CPU time in seconds."""
 
     @seed(hypothesis_seed)
-    @given(raft_runs(managers=[3, 5]))
+    @given(raft_runs(managers=[1, 3, 5]))
     @settings(SETTINGS, max_examples=EXAMPLES, database=None)
     def test(example: RaftExample) -> None:
         simulate(example)

@@ -52,7 +52,7 @@ def draw_plans(count: int) -> list[Plan]:
     plans = []
 
     @seed(HYPOTHESIS_SEED)
-    @given(raft_runs(managers=[3, 5]))
+    @given(raft_runs(managers=[1, 3, 5]))
     @settings(SETTINGS, max_examples=count, database=None)
     def collect(example: RaftExample) -> None:
         plans.append(example.finding.plan)
