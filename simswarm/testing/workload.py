@@ -94,19 +94,25 @@ def _is_disk_loss_event(event: EventData) -> bool:
 
 
 def build_final_commands(
-    services: Sequence[ServiceSpec], events: Sequence[EventData]
+    services: Sequence[ServiceSpec], events: Sequence[EventData], *, may_repair: bool = True
 ) -> list[EventData]:
     """Return the docker commands that undo drains and service changes, retried until accepted.
 
     Drained nodes are activated again, because a drain that waited for a leader may have arrived
     after its undoing. Changed services get their first image and replicas back by a forced update:
     Swarm's scheduler drops tasks that were pending when their service changed, and a paused update
-    waits for an operator.
+    waits for an operator. That update also replaces dead tasks, so without `may_repair`, only the
+    replica counts are restored.
     """
     drained = dict.fromkeys(event["drain"] for event in events if "drain" in event)
     changed = [name for event in events for name in _list_changed_services(event)]
     commands = [f"node update --availability active {node}" for node in drained]
-    commands += [_build_restore_command(spec) for spec in services if spec.name in changed]
+    scaled = [name for event in events for name in event.get("scale", ())]
+    for service in services:
+        if may_repair and service.name in changed:
+            commands.append(_build_restore_command(service))
+        elif service.name in scaled and isinstance(service.mode, Replicated):
+            commands.append(f"service scale {service.name}={service.mode.replicas}")
     return [{"docker": {"command": command, "retry": "1s"}} for command in commands]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
+from itertools import dropwhile
 
 import pytest
 from hypothesis import Phase, find, given, settings
@@ -27,6 +28,9 @@ QUIET = settings(
     phases=[Phase.generate, Phase.shrink],
 )
 UNSHRUNK = settings(QUIET, phases=[Phase.generate])
+FRAGILE = {
+    "services": {"web": {"image": "web", "deploy": {"restart_policy": {"condition": "none"}}}}
+}
 SHOP = """
 services:
   web:
@@ -127,7 +131,9 @@ def test_a_stack_file_is_part_of_each_scenario_and_recovers(tmp_path):
     (tmp_path / "stack.yml").write_text(SHOP)
     (tmp_path / "key.txt").write_text("hunter2")
     images = {"shop:7": {"start": "3s"}}
-    strategy = scenarios(stack=tmp_path / "stack.yml", env={"TAG": "7"}, images=images)
+    strategy = scenarios(
+        stack=tmp_path / "stack.yml", env={"TAG": "7"}, images=images, operations=True
+    )
     (tmp_path / "stack.yml").unlink()
     (tmp_path / "key.txt").unlink()
 
@@ -141,6 +147,31 @@ def test_a_stack_file_is_part_of_each_scenario_and_recovers(tmp_path):
     assert run.scenario.image("shop:7") != run.scenario.image("other")
     assert run.result["services"]["web"]["running"] == 2
     assert "hunter2" not in scenario.text
+
+
+def test_a_stack_is_up_before_the_first_fault():
+    strategy = scenarios(managers=1, workers=0, stack=FRAGILE, faults=[faults.pause], settle=None)
+    run = simulate(find(strategy, lambda _: True, settings=UNSHRUNK))
+    assert run.result["impact"]["web"]["lowest"] == 1
+
+
+@given(scenarios(managers=1, workers=1, stack=FRAGILE, max_events=2))
+@settings(UNSHRUNK, max_examples=10)
+def test_a_stack_gets_no_operations_by_default(scenario):
+    assert not any({"scale", "update", "drain", "docker"} & set(event) for event in scenario.events)
+
+
+@pytest.mark.slow
+def test_a_scaled_stack_is_not_repaired_before_the_check():
+    def is_scaled(scenario):
+        return any("scale" in event for event in scenario.events)
+
+    strategy = scenarios(managers=1, workers=0, stack=FRAGILE, min_events=0, operations=True)
+    scenario = find(strategy, is_scaled, settings=UNSHRUNK)
+    ending = dropwhile(lambda event: event.get("id") != "healed", scenario.events)
+    scenario.parts["events"] = [{"at": "1s", "crash": "m1", "for": "1s"}, *ending]
+    with pytest.raises(AssertionError, match="web 0/1"):
+        simulate(scenario)
 
 
 def test_the_time_limit_allows_for_health_checks():
@@ -170,7 +201,7 @@ def test_services_are_not_changed_if_a_node_is_lost_permanently():
 def test_a_stack_that_fits_no_node_fails():
     deploy = {"placement": {"constraints": ["node.labels.ssd==yes"]}}
     strategy = scenarios(stack={"services": {"db": {"image": "db:1", "deploy": deploy}}})
-    with pytest.raises(AssertionError, match="db 0/1"):
+    with pytest.raises(AssertionError, match="db is running 0 of 1"):
         simulate(find(strategy, lambda _: True, settings=QUIET))
 
 
