@@ -76,17 +76,12 @@ def format_necessity(counterexample: Counterexample) -> list[str]:
 
 
 def list_caveats(counterexample: Counterexample) -> list[str]:
-    """Return sentences about what shrinking didn't need or reduce, and about a changed message."""
+    """Return sentences about what shrinking didn't need or finish, and about a changed message."""
     caveats = []
     if counterexample.is_fault_free and counterexample.faults:
         caveats.append("The remaining events are normal operations, not faults such as a crash.")
     elif counterexample.is_fault_free:
         caveats.append("This scenario fails without any fault.")
-    if counterexample.has_original_setup:
-        caveats.append(
-            "Nodes and services weren't reduced: the expectation doesn't pass without the events "
-            "either, so a smaller swarm could fail it for another reason."
-        )
     if counterexample.reached_limit is not None:
         limit = "time limit (--shrink-for)"
         if counterexample.reached_limit == "runs":

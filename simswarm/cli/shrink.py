@@ -42,9 +42,9 @@ def shrink(
 ) -> None:
     """Reduce a failed run to a minimal scenario that still fails.
 
-    Removes faults and events until all remaining ones are necessary, and then simplifies nodes,
-    services and settings. The result fails the same invariant or expectation. It is printed, and
-    saved as YAML. Shrinking stops after at most 400 runs, and says so if it hasn't finished.
+    Removes faults and events until all remaining ones are necessary. The result fails the same
+    expectation on the same stack and cluster, or the same invariant on a simpler swarm. It is
+    printed, and saved as YAML. Shrinking stops after at most 400 runs.
 
     Example:
         simswarm shrink last --out minimal.yaml

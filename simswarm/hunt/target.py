@@ -60,8 +60,6 @@ class Counterexample:
     """The failure's message before shrinking, if it differs in more than numbers and node names."""
     is_fault_free: bool = False
     """True if shrinking has left no fault."""
-    has_original_setup: bool = False
-    """True if only events and expectations were reduced, for lack of a passing control run."""
     strategy: Strategy = SPREAD
     """The placement strategy. Of a user's function, `text` has only the name."""
     finding: Finding | None = None

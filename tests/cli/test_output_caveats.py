@@ -46,10 +46,9 @@ def output_after_run(tmp_path, monkeypatch, capsys):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("scenario", "is_said"), [(IMPOSSIBLE, True), (CRASH, False)])
-def test_shrink_says_what_it_did_not_need_reduce_or_keep(output_after_run, scenario, is_said):
+def test_shrink_says_what_it_did_not_need_or_keep(output_after_run, scenario, is_said):
     output = output_after_run(scenario, "shrink", "last")
     assert ("fails without any fault" in output) is is_said
-    assert ("Nodes and services weren't reduced" in output) is is_said
     assert ("failure of 'two'; the run also failed 'three'" in output) is is_said
     assert ("to shrink another" in output) is is_said
 

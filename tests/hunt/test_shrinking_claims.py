@@ -93,6 +93,21 @@ def test_a_changed_failure_message_is_reported(shrunk):
     assert "the message was: something else" in format_header_comment(small, "small.yaml")
 
 
+@pytest.mark.slow
+def test_a_counterexample_to_an_expectation_keeps_the_stack_and_the_cluster():
+    text = (
+        f"{SWARM}images: {{postgres: {{start: 1s}}}}\n"
+        "traffic: [{to: db, rate: 1/s}]\n"
+        "until: 3s\n"
+        "events: [{at: 1s, crash: [m1, w1, w2]}]\n"
+        "expect: [{running: {service: db, at_least: 1}}]\n"
+    ).replace("volumes: [", 'ports: ["5432:5432"], volumes: [')
+    original, small = load_scenario(text), load_scenario(shrink(text).text)
+    kept = {"stack", "cluster", "images", "traffic"}
+    assert small.model_dump(include=kept) == original.model_dump(include=kept)
+    assert small.events != original.events
+
+
 def test_references_to_a_removed_event_become_times():
     scenario = load_scenario(
         f"{SWARM}events:\n"
