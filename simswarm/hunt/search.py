@@ -206,6 +206,8 @@ class Search:
     """True to discard saved progress and start over."""
     can_recover: bool = True
     """False if the target doesn't recover even without random faults."""
+    unchecked: tuple[str, ...] = ()
+    """The expectations of recovery that no run checks, as they fail even without random faults."""
     done: FinishedSeeds = field(init=False)
 
     def __post_init__(self) -> None:
@@ -279,6 +281,13 @@ class Search:
         """
         totals = self.totals
         return totals.runs > totals.unknown + (totals.not_recoverable if self.can_recover else 0)
+
+    @property
+    def unchecked_runs(self) -> int:
+        """The number of runs that passed without a complete check of their recovery."""
+        totals = self.totals
+        passed = totals.runs - totals.unknown - len(totals.failed)
+        return passed if self.unchecked else totals.not_recoverable
 
     @property
     def is_complete(self) -> bool:

@@ -80,6 +80,11 @@ class RunOutcome:
         marks = {} if self.run is None else self.run.result.get("marks", {})
         return {id: round(at * 1e9) for id, at in marks.items()}
 
+    @property
+    def services(self) -> tuple[str, ...]:
+        """The names of the services that existed at the end of the run."""
+        return () if self.run is None else tuple(self.run.result["services"])
+
     def find_matching_failure(self, failure: Failure) -> Failure:
         """Return this run's failure with the same kind and name, or else `failure` itself."""
         return next((own for own in self.failures if own.is_same_failure(failure)), failure)

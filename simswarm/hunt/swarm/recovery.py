@@ -7,7 +7,8 @@ The check is a second run, because a longer first run would change the meaning o
 expectations, such as `at_end`. If it fails, its scenario is a counterexample like any other.
 
 A hunt requires only the expectations that the scenario meets without random faults. For example, a
-service that crashes in a loop never converges, and that is no finding.
+service that crashes in a loop never converges, and that is no finding. The other services must
+then converge individually.
 """
 
 from __future__ import annotations
@@ -21,6 +22,8 @@ from simswarm.scenario.model import Event, Expectation, Scenario, actions
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant, format_duration
 
+LEADER = "a leader after the faults"
+CONVERGED = "converged after the faults"
 LIMIT: Duration = 6 * MINUTE
 """The time that a swarm gets to recover. It exceeds Swarm's longest retry interval, which is the
 allocator's 5 minutes."""
@@ -53,32 +56,39 @@ def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, bool
         scenario: The scenario without random faults.
         outcome: The result of its run.
     """
-    has_services = outcome.run is None or bool(outcome.run.result["services"])
-    candidates = _build_expectations(scenario, outcome.at, 0, FAULT_FREE_LIMIT)
-    names = [entry["name"] for entry in candidates if has_services or "converged" not in entry]
+    services = outcome.services
+    candidates = _build_expectations(scenario, services, outcome.at, 0, FAULT_FREE_LIMIT)
+    names = [entry["name"] for entry in candidates if services or "converged" not in entry]
     if outcome.failure is not None:  # A violated invariant is a finding, and proves nothing here.
         return dict.fromkeys(names, True)
     is_met = dict.fromkeys(names, False)
     for delay in (*EARLY_DELAYS, FAULT_FREE_LIMIT):
-        recovery = _run_recovery(scenario, outcome.at, names, delay, FAULT_FREE_LIMIT)
+        recovery = _run_recovery(scenario, services, outcome.at, names, delay, FAULT_FREE_LIMIT)
         verdicts = recovery.verdicts
         is_met |= {name: verdicts.get(name) == "pass" for name in names}
         names = _list_failed_flows(recovery)
         if not names:
             break
+    # Either all services converge together, or each service is a requirement of its own.
+    redundant = map(_name_convergence, services) if is_met.get(CONVERGED) else [CONVERGED]
+    for name in redundant:
+        is_met.pop(name, None)
     return is_met
 
 
-def check_recovery(scenario: Scenario, end: Instant, required: Collection[str]) -> Recovery:
+def check_recovery(
+    scenario: Scenario, end: Instant, required: Collection[str], services: Collection[str] = ()
+) -> Recovery:
     """Run a scenario past its end, and return the run that decides whether the swarm recovers.
 
     Args:
         scenario: The scenario with its random faults.
         end: The time at which its own run ended, in nanoseconds.
         required: The names of the expectations to check, from `find_requirements`.
+        services: The services of its own run. A fault may have prevented the creation of others.
     """
     for delay in (*EARLY_DELAYS, LIMIT):
-        recovery = _run_recovery(scenario, end, required, delay, LIMIT)
+        recovery = _run_recovery(scenario, services, end, required, delay, LIMIT)
         failures = recovery.outcome.failures
         if not failures or len(failures) > len(_list_failed_flows(recovery)):
             break
@@ -93,10 +103,15 @@ def _list_failed_flows(recovery: Recovery) -> list[str]:
 
 
 def _run_recovery(
-    scenario: Scenario, end: Instant, names: Collection[str], delay: Duration, limit: Duration
+    scenario: Scenario,
+    services: Collection[str],
+    end: Instant,
+    names: Collection[str],
+    delay: Duration,
+    limit: Duration,
 ) -> Recovery:
     """Run the events up to `end`, with the named expectations instead of the scenario's own."""
-    candidates = _build_expectations(scenario, end, delay, limit)
+    candidates = _build_expectations(scenario, services, end, delay, limit)
     expect = (Expectation.model_validate(entry) for entry in candidates if entry["name"] in names)
     due = select_events_until(end, scenario.events)
     events = (_stop_repeating(event, end) for event in due if not _is_permanent_damage(event))
@@ -122,8 +137,12 @@ def _stop_repeating(event: Event, end: Instant) -> Event:
     return event.model_copy(update={"every": every.model_copy(update={"until": end})})
 
 
+def _name_convergence(service: str) -> str:
+    return f"{service} {CONVERGED}"
+
+
 def _build_expectations(
-    scenario: Scenario, end: Instant, delay: Duration, limit: Duration
+    scenario: Scenario, services: Collection[str], end: Instant, delay: Duration, limit: Duration
 ) -> list[dict[str, Any]]:
     """Return all expectations of recovery, in the format of a scenario file.
 
@@ -131,8 +150,12 @@ def _build_expectations(
     """
     deadline = {"after": format_duration(end), "within": format_duration(limit)}
     entries: list[dict[str, Any]] = [
-        {"name": "a leader after the faults", "eventually": "raft.leader != ''", **deadline},
-        {"name": "converged after the faults", "converged": deadline},
+        {"name": LEADER, "eventually": "raft.leader != ''", **deadline},
+        {"name": CONVERGED, "converged": deadline},
+    ]
+    entries += [
+        {"name": _name_convergence(name), "converged": {"service": name, **deadline}}
+        for name in services
     ]
     start = end + delay
     for name, flow in zip(list_flow_names(scenario.traffic), scenario.traffic, strict=True):
