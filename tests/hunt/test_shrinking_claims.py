@@ -108,6 +108,17 @@ def test_a_counterexample_to_an_expectation_keeps_the_stack_and_the_cluster():
     assert small.events != original.events
 
 
+@pytest.mark.slow
+def test_a_random_fault_is_not_moved_into_the_first_deploy():
+    small = shrink(
+        "simswarm: 1\nuntil: 9s\ncluster: {managers: 1, workers: 0}\n"
+        "stack: {services: {web: {image: web}}}\n"
+        "events: [{id: fault-1, at: 7s, crash: m1}]\n"
+        "expect: [{running: {service: web, at_least: 1, during: 6s..9s}}]\n"
+    )
+    assert [event.at for event in load_scenario(small.text).events] == [7 * SECOND]
+
+
 def test_references_to_a_removed_event_become_times():
     scenario = load_scenario(
         f"{SWARM}events:\n"

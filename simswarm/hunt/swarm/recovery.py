@@ -21,6 +21,7 @@ from simswarm.hunt.swarm.simplifications import is_generated_event, select_event
 from simswarm.scenario.model import Event, Expectation, Scenario, actions
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant, format_duration
+from simswarm.swarm.model.defaults import UPDATE_MONITOR
 
 LEADER = "a leader after the faults"
 CONVERGED = "converged after the faults"
@@ -47,6 +48,22 @@ class Recovery(NamedTuple):
         """The verdict of each expectation, by name."""
         results = self.outcome.run.expectations if self.outcome.run else ()
         return {result.name: result.verdict for result in results}
+
+
+def find_end_of_first_deploy(scenario: Scenario) -> Instant:
+    """Return the time from which all services that can start are stable, if no event fires."""
+    if scenario.begin is not None or not scenario.services:
+        return 0
+    within = format_duration(FAULT_FREE_LIMIT)
+    expect = tuple(
+        Expectation.model_validate({"converged": {"service": service.name, "within": within}})
+        for service in scenario.services
+    )
+    changes = {"events": (), "nemesis": None, "expect": expect}
+    run = run_scenario(scenario.model_copy(update=changes)).run
+    passed = (result for result in (run.expectations if run else ()) if result.verdict == "pass")
+    times = ((result.at_ns or 0) + UPDATE_MONITOR for result in passed)
+    return max((at for at in times if scenario.until is None or at < scenario.until), default=0)
 
 
 def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, bool]:
