@@ -6,6 +6,7 @@ import asyncio
 import json
 import struct
 import time
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -18,7 +19,12 @@ from simswarm.docker.units import format_api_timestamp
 from simswarm.live.docker_swarm import limits
 from simswarm.live.docker_swarm.history import History, Snapshot
 from simswarm.live.docker_swarm.polling import PERIOD, Poller
-from simswarm.live.docker_swarm.translation import Directory, encode_network_request, read_logs
+from simswarm.live.docker_swarm.translation import (
+    Directory,
+    Translator,
+    encode_network_request,
+    read_logs,
+)
 from simswarm.live.options import LiveOptions
 from simswarm.live.session import run_live
 from simswarm.live.supervisor.following import LONGEST_SILENCE, ObservationLostError
@@ -41,7 +47,8 @@ from simswarm.swarm.model.objects import (
     TaskState,
     TaskStatus,
 )
-from simswarm.swarm.model.specs import ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
+from simswarm.swarm.model.specs import ClusterSpec, ContainerSpec, NodeSpec, ServiceSpec, TaskSpec
+from simswarm.swarm.wire import control
 from simswarm.swarm.wire.logs import LogsEnded
 from simswarm.worlds.live.guest.commands import LoggedRole
 from simswarm.worlds.live.guest.engine_roles import read_raft_role_changes
@@ -93,6 +100,18 @@ def test_an_error_keeps_the_engines_message(message):
 def test_an_overlay_gets_at_most_the_mtu_of_the_lan(given, sent):
     driver = given and Driver("overlay", ((MTU_OPTION, given),))
     assert encode_network_request(NetworkSpec("front", driver))["Options"] == {MTU_OPTION: sent}
+
+
+def test_the_workers_join_through_all_managers():
+    api = AsyncMock()
+    managers = "m1", "m2", "m3"
+    directory = Directory({name: name for name in (*managers, "w1")})
+    for _ in range(100):
+        asyncio.run(
+            Translator(api, "w1", directory, ClusterSpec()).execute(control.JoinSwarm(managers, ""))
+        )
+    first = {call.args[1]["RemoteAddrs"][0] for call in api.post.call_args_list}
+    assert first == {f"{name}:2377" for name in managers}
 
 
 def test_logs_of_a_service_name_their_task():

@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import random
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -188,8 +189,10 @@ class Translator:
                 await api.post("/swarm/init", addresses | {"ForceNewCluster": True})
                 return await self._fetch_swarm_info()
             case control.JoinSwarm(managers, token, availability):
-                remote = [with_default_port(self._directory.address(name)) for name in managers]
-                body = {"RemoteAddrs": remote, "JoinToken": token}
+                # dockerd uses only the first address, and keeps its session with that manager. A
+                # simulated node draws one, like the nodes of a swarm that has run for a while.
+                remote = with_default_port(self._directory.address(random.choice(managers)))
+                body = {"RemoteAddrs": [remote], "JoinToken": token}
                 await api.post(
                     "/swarm/join", addresses | body | {"Availability": enum_name(availability)}
                 )
