@@ -10,6 +10,8 @@ before their first boot.
 
 Invariants:
     I1. The disk contains unencrypted keys only if no unlock key is set.
+    I2. The key that opens this file opens the whole disk: a new unlock key is written here first,
+        along with the previous keys, which stay until the file `keys` has the new key too.
 
 Source: swarmkit ca/keyreadwriter.go, ca/config.go (NewConfigPaths: swarm-node.crt, .key,
 swarm-root-ca.crt), node/node.go, ca/certificates.go (CreateRootCA, IssueAndSaveNewCertificates).
@@ -72,11 +74,17 @@ class Credentials(Value, frozen=True):
     """The root certificates that the node trusts, in PEM."""
     new_swarm: InitialSwarmState | None = None
     """The root CA of a new swarm, kept by its founding managers until the cluster object has it."""
+    unlock_version: int = 0
+    """The version of the cluster object that last changed a manager's unlock key."""
+    previous_unlock_keys: tuple[bytes, ...] = ()
+    """The earlier unlock keys that may still lock the file `keys`, oldest first."""
 
 
 class _PrivateCredentials(Value, frozen=True):
     key: bytes
     new_swarm: InitialSwarmState | None
+    unlock_version: int = 0
+    previous_unlock_keys: tuple[bytes, ...] = ()
 
 
 class _IdentityFile(Value, frozen=True):
@@ -104,7 +112,12 @@ def build_credentials(
 
 def encode_credentials(credentials: Credentials, unlock: bytes, entropy: Entropy) -> bytes:
     """Encode the content of the file `identity`; `entropy` must differ for every write."""
-    plain = msgspec.msgpack.encode(_PrivateCredentials(credentials.key, credentials.new_swarm))
+    previous = credentials.previous_unlock_keys if credentials.role is NodeRole.MANAGER else ()
+    plain = msgspec.msgpack.encode(
+        _PrivateCredentials(
+            credentials.key, credentials.new_swarm, credentials.unlock_version, previous
+        )
+    )
     if unlock:
         secret = KeyEncrypter((unlock,), entropy).encrypt_part(plain, _CONTEXT)
     else:
@@ -143,6 +156,8 @@ def load_credentials(disk: Mapping[str, bytes], unlock: bytes) -> tuple[Credenti
         secret.key,
         file.trust,
         secret.new_swarm,
+        secret.unlock_version,
+        secret.previous_unlock_keys,
     )
     if not _keys_match_certificates(credentials):
         raise StorageCorrupt("a key is another certificate's", IDENTITY_FILE)
