@@ -63,3 +63,43 @@ def test_one_key_opens_a_manager_that_crashes_during_two_rotations(managers):
         first = keys.index(reboot(cluster, keys))
         assert keys.index(reboot(cluster, keys)) >= first
         assert cluster.violations == []
+
+
+def begin_force(seed: int = 1) -> simswarm.Cluster:
+    """Begin to force a new cluster on m2, where one container takes ten seconds to stop."""
+    images = {"slow:1": {"sigterm": "ignore"}, "late:1": {"pull": "3s"}}
+    stack = {"services": {"slow": {"image": "slow:1", "deploy": {"mode": "global"}}}}
+    cluster = simswarm.Cluster(3, 0, seed, stack=stack, images=images, begin="converged")
+    # This task starts without a quorum, so its start is never committed.
+    cluster.docker("service create -d --name late --constraint node.hostname==m2 late:1")
+    cluster.advance("1s")
+    cluster.crash(["m1", "m3"])
+    cluster.advance("30s")
+    cluster.act(docker="--host m2 swarm init --force-new-cluster", may_fail=True)
+    return cluster
+
+
+def test_a_force_that_is_interrupted_before_its_write_does_not_count():
+    cluster = begin_force()
+    cluster.advance("5s")
+    cluster.crash("m2")
+    cluster.restart("all")
+    cluster.advance("90s")
+    assert cluster.violations == []
+    assert not cluster.trace.records("raft.alone")
+    assert not any(invariant.stopped for invariant in cluster.finish().invariants)
+
+
+@pytest.mark.slow
+def test_the_invariants_stop_if_the_write_of_a_force_is_lost():
+    reasons = set()
+    for seed in range(6):  # The seed decides whether the pending write survives.
+        cluster = begin_force(seed)
+        cluster.act(disk={"target": "m2", "slow": "20s"}, **{"for": "16s"})
+        cluster.advance("16s")
+        cluster.crash("m2")
+        cluster.restart("m2")
+        cluster.advance("20s")
+        assert cluster.violations == []
+        reasons |= {invariant.stopped for invariant in cluster.finish().invariants}
+    assert reasons == {"", "m2 crashed before its forced new cluster was durable"}
