@@ -103,3 +103,18 @@ def test_the_invariants_stop_if_the_write_of_a_force_is_lost():
         assert cluster.violations == []
         reasons |= {invariant.stopped for invariant in cluster.finish().invariants}
     assert reasons == {"", "m2 crashed before its forced new cluster was durable"}
+
+
+@pytest.mark.parametrize("survivor", ["m1", "m2"], ids=["leader", "follower"])
+def test_a_force_after_a_clean_stop_keeps_the_last_change(survivor):
+    cluster = simswarm.Cluster(3, 0)
+    cluster.advance("10s")
+    cluster.docker("secret create last -", stdin="x")
+    cluster.advance("5s")
+    cluster.act(crash={"target": "managers", "graceful": True})
+    cluster.advance("5s")
+    cluster.restart(survivor)
+    cluster.advance("10s")
+    cluster.docker(f"--host {survivor} swarm init --force-new-cluster")
+    assert "last" in cluster.docker(f"--host {survivor} secret ls")
+    assert cluster.violations == []
