@@ -5,7 +5,7 @@
 
 In a simulation, checkers read these facts from the manager in memory. Here they go to the trace
 file; `check/raft/safety.py` checks both. A `RaftStepEvent` is recorded only when it differs from
-the previous one.
+the previous one. Log entries are recorded with a hash in place of their data (`redaction.py`).
 
 Applied entries are recorded in `traces.py`, and the checks are implemented in `check/`.
 """
@@ -22,6 +22,7 @@ from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.model.config import NodeConfig
 from simswarm.swarm.node import Node
 from simswarm.swarm.raft import Index, RaftID, Role, Term
+from simswarm.worlds.live.redaction import redact_log_records
 
 
 class RaftBootEvent(Value, frozen=True, tag="booted"):
@@ -75,17 +76,16 @@ class RaftRecordingNode:
             self._manager = manager
             if manager is not None:
                 self._started(manager)
-                replica = manager.replica
-                self._sink(
-                    RaftBootEvent(replica.consensus.recovered, replica.consensus.raw.raft.id)
-                )
+                consensus = manager.replica.consensus
+                records = redact_log_records(consensus.recovered)
+                self._sink(RaftBootEvent(records, consensus.raw.raft.id))
         if manager is None:
             return
         for effect in effects:
             if isinstance(effect, Write):
                 write = manager.replica.consensus.wal.get_plaintext_write(effect)
                 if write is not None:
-                    self._sink(RaftWriteEvent(write.mode, write.records))
+                    self._sink(RaftWriteEvent(write.mode, redact_log_records(write.records)))
         if manager.replica.consensus.wal.is_deferring:
             return  # A leader's snapshot is being written to disk; the log will begin after it.
         raft = manager.replica.consensus.raw.raft
