@@ -63,11 +63,39 @@ def exposed(*env, **options) -> str:
 def test_a_secret_is_masked_wherever_it_is_interpolated(variable, keys):
     write_stack(keys.replace("V", variable.partition("=")[0]))
     found = exposed(variable)
-    assert (
-        "looks like a secret" in found
-        or "docker refuses this setting because of the value of" in found
-    )
+    assert "looks like a secret" in found
     assert "hunter2" not in found
+
+
+GUESS = "{{if eq (slice `$V` 0 1) `Z`}}{{.Nope}}{{end}}"
+"""A template that fails only if the variable begins with Z, which no fingerprint does."""
+GUESSING = f"{{services: {{web: {{image: 'w:1', environment: {{X: '{GUESS}'}}}}}}}}"
+
+
+@pytest.mark.parametrize("name", ["DB_PASSWORD", "STRIPE"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        GUESSING,
+        f"{{services: {{web: {{image: 'w:1', hostname: '{GUESS}'}}}}}}",
+        "{services: {web: {image: 'w:1', command: 'run $V'}}}",
+        f"simswarm: 1\nstack: {GUESSING}",
+        f"simswarm: 1\nstack: {GUESSING}\nsweep: {{grid: {{cluster.workers: [1]}}}}",
+        "simswarm: 1\nstack: {services: {a: {image: 'w:1'}}}\n"
+        f"events: [{{at: 1s, deploy: {GUESSING}}}]",
+        "simswarm: 1\nenv: &all {A: b}\nstack: {services: {a: {image: 'w:1', environment: *all}}}",
+    ],
+    ids=["environment", "hostname", "command", "scenario", "grid", "event", "alias"],
+)
+def test_a_stack_cannot_test_guesses_of_a_secret(text, name):
+    STACK.write_text(text.replace("$V", f"${name}"))
+    values = ["Zq7x9Lm2pW", "Yq7x9Lm2pW"]
+    if name == "DB_PASSWORD":
+        values += ['Zq7"9Lm2pW', "Zq7{{Lm2pW"]
+    for value in values:
+        found = exposed(f"{name}={value}")
+        assert not found.startswith("error")
+        assert "Lm2pW" not in found
 
 
 @pytest.mark.parametrize("value", ["q8Zr-x1Tb/7w", "9f86d081884c7d659a2feaa0c55ad015"])

@@ -5,7 +5,7 @@ from a password that begins with a slash. The stacks are therefore first read wi
 and a variable that looks like a secret keeps its value if Swarm acts on it
 (`Environment.reveal_required_values`). The stacks are then read again with the other secrets
 redacted; errors caused by the real values are still reported. An untrusted stack could choose such
-a use in order to see the value, so it gets a placeholder instead
+a use or error in order to see the value, so it is only read with fingerprints and placeholders
 (`Environment.assign_secret_placeholders`).
 
 Secret detection and the syntax of env files are implemented in `model/environment.py`.
