@@ -66,6 +66,34 @@ def test_a_command_imports_nothing_from_the_project(project, command):
 
 
 @pytest.mark.slow
+def test_no_command_reads_the_matplotlibrc_of_the_project(tmp_path):
+    (tmp_path / "matplotlibrc").write_text("a private line\nsavefig.facecolor: 123456")
+    (tmp_path / "own.rc").write_text("savefig.facecolor: abcdef")
+    (tmp_path / "s.yaml").write_text(
+        "simswarm: 1\ncluster: {managers: 1, workers: 0}\nuntil: 30s\n"
+        "stack: {services: {web: {image: 'w:1'}}}\nexpect: [{converged: {within: 20s}}]"
+    )
+    for line in (
+        "run s.yaml",
+        "plot last --out run.svg",
+        "sweep s.yaml --seeds 1..2 --jobs 2 --out results",
+        "plot results --out sweep.svg",
+    ):
+        done = subprocess.run(
+            python_command("-m", "simswarm", *line.split()),
+            cwd=tmp_path,
+            env=os.environ | {"MATPLOTLIBRC": "own.rc"},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == 0, done.stderr
+        assert "private" not in done.stdout + done.stderr
+    for name in ("run.svg", "sweep.svg"):
+        assert "#abcdef" in (tmp_path / name).read_text()
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["forkserver", "spawn"])
 def test_a_pool_imports_nothing_from_the_project(project, method):
     command = [sys.executable, "-E", "-c", POOL, method, str(project)]
