@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import json
 import random
+import tracemalloc
 import zipfile
 
 import pytest
@@ -14,7 +15,7 @@ from simswarm.cli.app import run
 from simswarm.files import userfiles
 from simswarm.live.compare.evaluation import compare
 from simswarm.live.compare.sides import read_bundle_history, read_run_history
-from simswarm.runner.results.bundle import Bundle
+from simswarm.runner.results.bundle import Bundle, BundleError
 from simswarm.swarm.base.errors import ScenarioError
 from tools.recordings import read_recording
 
@@ -99,6 +100,22 @@ def test_a_trace_that_unpacks_to_too_much_is_refused(codes, monkeypatch, ending)
         only=("trace --node m2",), **{"trace.ndjson.gz": bomb[: -len(ending) or None] + ending}
     )
     assert ends == {"trace --node m2": 2}
+
+
+@pytest.mark.parametrize("declared", [0, 100])
+def test_an_entry_is_not_unpacked_beyond_its_declared_size(tmp_path, declared):
+    path = tmp_path / "false.swrun"
+    with zipfile.ZipFile(path, "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr("meta.json", bytes(10_000_000))
+        archive.getinfo("meta.json").file_size = declared
+    tracemalloc.start()
+    try:
+        with pytest.raises(BundleError, match="CRC"):
+            Bundle(path)
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 1_000_000
 
 
 @pytest.mark.slow
