@@ -6,6 +6,7 @@ import gzip
 import json
 import re
 import zipfile
+from xml.etree import ElementTree
 
 import pytest
 
@@ -128,6 +129,13 @@ def test_no_format_lets_a_scenario_inject_lines(printed, tmp_path, format, rest)
     _, out, err = printed("--format", format, "run", "t.yaml")
     assert_inert(out + err)
     assert out.startswith("::error ") == (format == "github")
+
+
+@pytest.mark.parametrize("character", ["\ufffe", "\uffff", "\ud800"], ids=ascii)
+def test_no_character_makes_a_junit_report_ill_formed(printed, tmp_path, character):
+    (tmp_path / "t.yaml").write_text(SCENARIO.replace(QUOTED, json.dumps(f"a{character}")))
+    _, out, _ = printed("--format", "junit", "run", "t.yaml")
+    assert ElementTree.fromstring(out).findall(".//testcase")
 
 
 def test_a_bundle_cannot_suggest_a_command(printed, tmp_path):

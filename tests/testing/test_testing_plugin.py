@@ -305,6 +305,17 @@ def test_hunts_are_scenario_files_too(house):
     assert house.three("found")[1] == "simswarm run found.swarm.yaml"
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("settings", ["{xfail: %s}", "{marks: [%s]}", "{seeds: %s}", "[%s]"])
+def test_the_settings_for_pytest_are_escaped(tmp_path, settings):
+    hostile = json.dumps("a\x1b[2J\n::error::forged ##[error]")
+    scenario(tmp_path, "known", within="1s", more=f"x-pytest: {settings % hostile}")
+    done = run(tmp_path, "-rx")
+    output = done.stdout + (done.stderr or "")
+    assert "forged" in output
+    assert not re.search(r"\x1b|^\s*::error|##\[", output, re.MULTILINE)
+
+
 @pytest.fixture(scope="module")
 def seeded(tmp_path_factory):
     """Run pytest on files whose verdicts depend on the seed."""
