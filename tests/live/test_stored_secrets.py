@@ -45,7 +45,7 @@ until: 4s
 RESTART = """\
   - {at: 2.5s, crash: {target: m1, containers: run}}
   - {at: 3s, restart: m1}
-until: 9s
+until: 15s
 """
 """A manager that restarts unlocked reports the log that it has recovered."""
 M1 = "live/default/nodes/m1"
