@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.runner.cluster import CommandFailed
 from simswarm.swarm.node.credentials import IDENTITY_FILE
+from simswarm.swarm.pki.datakeys import format_unlock_key
 from simswarm.worlds.sim.driver import Host
 
 pytestmark = pytest.mark.slow
@@ -48,3 +50,17 @@ def test_a_leave_is_acknowledged_only_after_the_identity_is_deleted():
     cluster.docker("--host w1 swarm leave")
     assert not host.disk.has_file(IDENTITY_FILE)
     assert reboot(cluster, "w1") == "inactive"
+
+
+def test_a_manager_is_not_locked_if_a_crash_has_lost_the_autolock_option_of_init():
+    cluster = simswarm.Cluster(1, 0, formed=False)
+    cluster.act(disk={"target": "m1", "slow": "1s"}, **{"for": "1500ms"})
+    cluster.act(docker="--host m1 swarm init --autolock", may_fail=True)
+    cluster.advance("1500ms")
+    key = format_unlock_key(get_host(cluster, "m1").node.lifecycle.enrolment.unlock)
+    assert reboot(cluster, "m1") == "locked"
+    cluster.docker("--host m1 swarm unlock", stdin=key)
+    cluster.advance("5s")
+    with pytest.raises(CommandFailed, match="no unlock key is set"):
+        cluster.docker("--host m1 swarm unlock-key")
+    assert reboot(cluster, "m1") == "active"
