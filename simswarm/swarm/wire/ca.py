@@ -42,6 +42,12 @@ class CertificateRequested(Value, frozen=True, tag=103):
     """The CA's response that it has accepted a node's certificate signing request."""
 
     node_id: str
+    unlock_key: bytes = b""
+    """The swarm's unlock key, if the request is for a manager's certificate.
+
+    `CertificateIssued` can't contain the key, because anyone may ask for that message.
+    """
+    unlock_version: int = 0
 
 
 class GetCertificate(Value, frozen=True, tag=104):

@@ -6,6 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.runner.cluster import CommandFailed
+from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.node.credentials import IDENTITY_FILE
 from simswarm.swarm.pki.datakeys import format_unlock_key
 from simswarm.worlds.sim.driver import Host
@@ -64,3 +65,24 @@ def test_a_manager_is_not_locked_if_a_crash_has_lost_the_autolock_option_of_init
     with pytest.raises(CommandFailed, match="no unlock key is set"):
         cluster.docker("--host m1 swarm unlock-key")
     assert reboot(cluster, "m1") == "active"
+
+
+@pytest.mark.parametrize("is_joining", [True, False], ids=["join", "promotion"])
+def test_a_new_manager_is_locked_from_its_first_write(is_joining):
+    cluster = simswarm.Cluster(3, 1)
+    cluster.docker("swarm update --autolock")
+    key = cluster.docker("swarm unlock-key --rotate -q")
+    host = get_host(cluster, "w1")
+    if is_joining:
+        cluster.docker("--host w1 swarm leave")
+    cluster.act(disk={"target": "w1", "slow": "200ms"}, **{"for": "3s"})
+    if is_joining:
+        cluster.act(join={"node": "w1", "role": "manager"}, may_fail=True)
+    else:
+        cluster.docker("node promote w1")
+    while host.node.credentials is None or host.node.role is not NodeRole.MANAGER:
+        cluster.advance("100ms")
+    assert reboot(cluster, "w1") == "locked"
+    cluster.docker("--host w1 swarm unlock", stdin=key)
+    cluster.advance("10s")
+    assert "m1" in cluster.docker("--host w1 node ls")

@@ -118,6 +118,25 @@ def test_crt31_any_other_token_is_refused(token):
     assert bench.store.find(Node) == []
 
 
+@pytest.mark.parametrize(
+    ("token", "expected"),
+    [(ROOT.worker_token, b""), (ROOT.manager_token, SWARM.unlock_key)],
+    ids=["worker", "manager"],
+)
+def test_only_a_request_for_a_manager_certificate_gets_the_unlock_key(token, expected):
+    bench = Bench()
+    (cluster,) = bench.store.find(Cluster)
+    locked = replace(cluster, unlock_key=SWARM.unlock_key, unlock_version=1)
+    bench.store.update(PutObjects((locked,)))
+    (requested,) = bench.say(replace(ASK, token=token))
+    assert requested.unlock_key == expected
+    (issued,) = bench.say(GetCertificate(requested.node_id))
+    assert SWARM.unlock_key not in codec.encode(issued)
+    identity = verify(issued.chain, issued.trust, WALL).identity("w1")
+    (renewal,) = bench.say(replace(ASK, token=ROOT.manager_token), identity)
+    assert renewal.unlock_key == expected
+
+
 def test_crt30_a_rotated_token_is_invalid():
     bench = Bench()
     (cluster,) = bench.store.find(Cluster)

@@ -70,13 +70,17 @@ def test_proposals_and_log_records_come_back(data):
             "010198180301020403049195140305c4017800",
         ),
         (RemoveService("a"), "0101922aa161"),
-        (CertificateRequested("a"), "01019267a161"),
+        (CertificateRequested("a"), "01019467a161c40000"),
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, Value) else "",
 )
 def test_frames_keep_their_pinned_encoding(message, frame):
     """Golden: nodes of different versions must understand each other."""
     assert codec.encode(message).hex() == frame
+
+
+def test_fields_that_an_older_version_lacks_get_their_defaults():
+    assert codec.decode(bytes.fromhex("01019267a161")) == CertificateRequested("a")
 
 
 def test_records_keep_their_pinned_encoding():

@@ -10,6 +10,7 @@ Invariants:
         that the node asked for.
     I2. A request without a valid certificate of a member needs a current join token.
     I3. A certificate is committed before it is sent to its node.
+    I4. The unlock key is sent only in response to an accepted request for a manager's certificate.
 
 Source: swarmkit ca/server.go (IssueNodeCertificate, issueRenewCertificate, NodeCertificateStatus,
 signNodeCert).
@@ -287,10 +288,15 @@ class CertificateAuthority(ControlLoop):
         return any(cluster.id == identity.cluster_id for cluster in self._store.find(Cluster))
 
     def on_request_stored(self, route: Route, node_id: str, error: SimswarmError | None) -> None:
-        if error is None:
-            self._send_response(route, ca.CertificateRequested(node_id))
-        else:
+        if error is not None:
             self._refuse_request(route, error)
+            return
+        response = ca.CertificateRequested(node_id)
+        node = self._store.get(Node, node_id)
+        if node is not None and node.certificate and node.certificate.role is NodeRole.MANAGER:
+            (cluster,) = self._store.find(Cluster)
+            response = ca.CertificateRequested(node_id, cluster.unlock_key, cluster.unlock_version)
+        self._send_response(route, response)
 
     def _on_status_request(self, route: Route, node_id: str) -> None:
         node = self._store.get(Node, node_id)
