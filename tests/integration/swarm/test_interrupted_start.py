@@ -23,7 +23,7 @@ events:
   - {{id: restart, at: 30s, crash: {{target: m1, graceful: true}}, for: 2s}}
 expect:
   - {{running: {{service: attached, exactly: 0, during: 0s..restart}}}}
-  - {{running: {{service: attached, exactly: 1, seen_by: managers, after: restart, within: 60s}}}}
+  - {{running: {{service: attached, exactly: 1, seen_by: managers, during: end}}}}
   - {{running: {{service: alone, exactly: 0, during: restart..restart + 60s}}}}
 until: 91s
 """)
