@@ -110,3 +110,20 @@ def test_a_leader_that_stops_being_a_manager_leaves_the_swarm_without_a_leader()
         "events: [{at: 5s, docker: --host m1 swarm leave --force}]"
     )
     assert any(line.text.startswith("no leader for") for line in Story().tell(run.trace))
+
+
+def test_managers_that_lost_their_disks_before_the_force_are_not_abandoned_when_they_join_again():
+    run = simswarm.run("""
+simswarm: 1
+cluster: {managers: 3, workers: 0}
+events:
+  - {at: 1s, crash: {target: [m2, m3], lose: disk}}
+  - {at: 2s, docker: --host m1 swarm init --force-new-cluster}
+  - {at: 50s, docker: --host m1 node rm m2 m3}
+  - {at: 55s, join: {node: m2, role: manager}}
+  - {at: 60s, join: {node: m3, role: manager}}
+  - {at: 70s, crash: m1}
+""")
+    story = "\n".join(line.text for line in Story().tell(run.trace))
+    assert len(run.result["raft"]["leader_changes"]) >= 2
+    assert "abandoned" not in story
