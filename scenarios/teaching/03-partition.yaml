@@ -11,7 +11,7 @@ events:
   - {id: majority, at: 65s, docker: --host m4 service scale web=9}
 expect:
   - {name: the minority cannot write, eventually: "nodes.m1.last_command.error.contains('leader')", after: cut, within: 30s}
-  - {name: the majority can, running: {service: web, exactly: 9, seen_by: managers, after: majority, within: 15s}}
+  - {name: the majority can, eventually: services.web.running == 9, after: majority, within: 15s}
   - {name: one truth after healing, converged: {after: cut + 60s, within: 3m}}
   - {always: "raft.leaders_in_same_term <= 1"}
   - {name: nothing committed is lost, raft: {committed_lost: 0}}

@@ -348,7 +348,8 @@ def test_services_that_are_confined_to_one_node_share_an_outage_and_keep_their_c
 @pytest.mark.slow
 def test_a_late_election_does_not_fail_a_stack_with_a_long_monitor_period():
     init_first_answer("long-monitor")
-    assert simswarm.run(SCENARIO, seed=2).verdict == "pass"
+    # The election outlasts the last window, and a run that ends without a leader is undecided.
+    assert simswarm.run(SCENARIO, seed=2, until="12m").verdict == "pass"
 
 
 @pytest.mark.slow
