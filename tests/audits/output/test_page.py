@@ -62,7 +62,7 @@ def test_every_finding_occurs_once_and_the_cells_link_to_findings(report):
 def test_a_cell_without_data_loss_links_to_the_finding_of_its_column(report):
     effects = {"db": {"deploy": Cell(0, False), "broken release": Cell(INDEFINITE, False)}}
     table = render_table(replace(report, effects=effects), summarize(report))
-    assert '<td class="pass"><span>none' in table
+    assert '<td class="pass"><span>keeps a task' in table
     assert '<td class="warning"><a href="#broken-release-db">until you roll back' in table
     assert table.count("not checked") == 2
 
