@@ -45,6 +45,36 @@ def test_the_scenario_has_the_inferred_calls_and_no_warning():
     assert "# DB_HOST=db" in SCENARIO.read_text()
 
 
+@pytest.mark.parametrize(
+    ("version", "web", "warning"),
+    [
+        ("3.2", {}, "or set an older `cluster.engine`"),
+        ("3.6", {"networks": ["back"]}, "'web' shares no network with the proxy"),
+        ("3.6", {}, None),  # `check` warns that the proxy may run on a worker.
+        ("3.2", {"deploy": {}}, None),  # No request depends on the proxy's routes.
+    ],
+)
+def test_only_a_mistake_that_is_certain_to_fail_requests_is_printed(version, web, warning, capsys):
+    proxy = {
+        "image": f"traefik:v{version}",
+        "command": ["--providers.swarm"],
+        "ports": ["80:80"],
+        "volumes": ["/var/run/docker.sock:/var/run/docker.sock:ro"],
+    }
+    labels = ["traefik.http.services.web.loadbalancer.server.port=80"]
+    services = {"proxy": proxy, "web": {"image": "web:1", "deploy": {"labels": labels}} | web}
+    stack = {"version": "3.9", "services": services, "networks": {"back": {}}}
+    Path("stack.yml").write_text(yaml.safe_dump(stack))
+    assert run(["init", "stack.yml"]) == 0
+    printed = capsys.readouterr().err
+    if warning is None:
+        assert printed == ""
+    else:
+        (line,) = printed.splitlines()
+        assert line.startswith("warning: requests through proxy will fail: ")
+        assert warning in line
+
+
 def test_a_list_of_hosts_is_written_as_one_call():
     web = '{image: "web:1", ports: ["80:80"], environment: {ZK: "zk1:2181,zk2:2181"}}'
     services = f"{{web: {web}, zk1: {{image: 'zk:1'}}, zk2: {{image: 'zk:1'}}}}"
