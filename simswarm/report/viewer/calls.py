@@ -32,6 +32,9 @@ from simswarm.swarm.base.trace.containers import ContainerRecord
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
 
+MIN_CAUSE_MILLISECONDS = 100
+"""The time for which an edge keeps a cause, so that alternating causes don't inflate the page."""
+
 
 class Box(NamedTuple):
     """A vertex of the call graph: a service, or the clients of a traffic flow."""
@@ -150,19 +153,25 @@ def _find_failing_edges(
     """Return the failure history of each edge at which requests failed in an outage."""
     tracks: list[Track[FailingEdge]] = []
     broken: defaultdict[str, dict[tuple[Box, Box], Track[FailingEdge]]] = defaultdict(dict)
-    last_failed: dict[tuple[str, Box, Box], int] = {}
+    failures: defaultdict[tuple[str, Box, Box], list[tuple[int, str]]] = defaultdict(list)
 
     def end_outage(flow: str, end: int | None) -> None:
-        """Record the recovery time of each edge that failed during a flow's outage.
+        """Record the later causes and the recovery of each edge that failed in a flow's outage.
 
         The edge that failed last recovers at `end`. Every other edge recovers at its last failure.
         """
         edges = broken.pop(flow, {})
-        ends = {edge: last_failed.get((flow, *edge), 0) for edge in edges}
+        causes = {edge: sorted(failures.pop((flow, *edge), ())) for edge in edges}
+        ends = {edge: max((sent for sent, _ in causes[edge]), default=0) for edge in edges}
         for edge, track in edges.items():
+            for sent, cause in causes[edge]:
+                since, shown = track[-1]
+                failure = FailingEdge(*edge, flow, cause)
+                if cause and failure != shown and sent >= since + MIN_CAUSE_MILLISECONDS:
+                    track.append((sent, failure))
             until = end if ends[edge] == max(ends.values()) else ends[edge]
             if until is not None:  # show even a single failure for at least 1 ms
-                track.append((max(until, track[0][0] + 1), None))
+                track.append((max(until, track[-1][0] + 1), None))
 
     dater = OutageDater(scenario)
     history = RunHistory()
@@ -171,8 +180,8 @@ def _find_failing_edges(
             history.on_record(record)
         elif isinstance(record, RequestFailed):
             sent = to_milliseconds(record.t_ns - round(record.duration * SECOND))
-            key = _get_flow_and_edge(record)
-            last_failed[key] = max(sent, last_failed.get(key, sent))
+            cause = describe_cause(record, history) or record.error or ""
+            failures[_get_flow_and_edge(record)].append((sent, cause))
         if (change := dater.on_record(record)) is None:
             continue
         state = change.record

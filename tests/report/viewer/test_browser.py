@@ -261,11 +261,10 @@ def test_failed_requests_are_counted_and_drawn(visit):
 
 def test_the_broken_call_is_marked_with_its_cause_while_requests_fail(visit, outage):
     run = simswarm.run(CALLS)
-    tab = visit(run.view(at="9s"))
+    assert "db has no reachable task" in visit(run.view(at="5s")).inner_text(".causes")
+    tab = visit(run.view(at="9s"))  # The container has ended by now.
     assert tab.locator(".edge.broken.inferred title").text_content() == "web calls db (inferred)"
-    assert re.search(
-        r"web → db for customers\s+db has no reachable task", tab.inner_text(".causes")
-    )
+    assert re.search(r"web → db for customers\s+db is down", tab.inner_text(".causes"))
     assert tab.locator(".box.down title").all_text_contents() == ["customers", "db"]
     assert serious_findings(tab) == []
     for key in ("Home", "End"):
@@ -411,6 +410,24 @@ def test_predicting_hides_later_faults_and_the_end_of_a_fault(visit, split):
     tab = visit(split.view(), "#t=20&predict")
     assert tab.get_attribute(".faults .span", "title").endswith("(from 10.0 s)")
     assert tab.locator(".faults .span").count() == 1
+
+
+def test_the_services_that_suffered_most_get_a_lane_and_the_others_are_counted(visit):
+    services = {name: {"image": "web:1", "deploy": {"replicas": 4}} for name in "abcde"}
+    scenario = {
+        "simswarm": 1,
+        "begin": "converged",
+        "until": "30s",
+        "cluster": {"managers": 1, "workers": 0},
+        "stack": {"services": services | {"db": {"image": "db:1"}}},
+        "events": [
+            *({"at": "1s", "update": {"service": name, "force": True}} for name in "abcde"),
+            {"at": "20s", "container": {"target": "db.1", "exit": 1}},
+        ],
+    }
+    tab = visit(simswarm.run(scenario).view())
+    assert "db" in tab.locator(".lane.service > .label").all_inner_texts()
+    assert tab.inner_text(".lane.omitted").startswith("2 more services omitted")
 
 
 def list_periods(tab):

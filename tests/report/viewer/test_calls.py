@@ -36,7 +36,7 @@ def state(seconds: int, word: str, age: float, **fields):
 
 
 def failure(seconds: int, **fields):
-    fields |= {"flow": "customers", "service": "web", "duration": 1}
+    fields = {"flow": "customers", "service": "web", "duration": 1} | fields
     return make_record(seconds * SECOND, "", "request.failed", tuple(fields.items()))
 
 
@@ -81,4 +81,22 @@ def test_an_edge_is_broken_as_long_as_requests_fail_there():
     assert graph["breaks"] == [
         [[10_000, [number("api > db"), "customers", "db is down"]], [29_000, None]],
         [[20_000, [number("customers > proxy"), "customers", "w1 is down"]], [24_000, None]],
+    ]
+
+
+def test_the_cause_of_a_broken_edge_follows_the_send_times_of_its_requests():
+    edge = {"caller": "api", "callee": "db"}
+    records = [
+        state(12, "failing", 2, cause="db is down", **edge),
+        failure(12, cause="db is down", **edge),
+        failure(21, cause="w2 can't resolve db", **edge),
+        failure(22, cause="db is down", duration=7, **edge),
+        failure(25, cause="w2 can't resolve db", **edge),
+        state(31, "ok", 1),
+    ]
+    [track] = build_call_graph(load_scenario(SHOP), records)["breaks"]
+    assert [(t, broken and broken[2]) for t, broken in track] == [
+        (10_000, "db is down"),
+        (20_000, "w2 can't resolve db"),
+        (25_000, None),
     ]
