@@ -22,7 +22,7 @@ UPDATE_VARIABLE = "SIMSWARM_UPDATE"
 CONSOLE_BLOCK = re.compile(r"^```console\n(.*?)^```", re.MULTILINE | re.DOTALL)
 EXAMPLE = re.compile(r"^\$ (?P<command>.*)\n(?P<output>(?:(?!\$ ).*\n)*)", re.MULTILINE)
 FAILURE = re.compile(
-    r"FAIL|^\d+ failed| error\[[a-z]|\), \d+ failed\b|lesson is incomplete", re.MULTILINE
+    r"FAIL|^\d+ failed| error\[[a-z]|\), \d+ runs? failed\b|lesson is incomplete", re.MULTILINE
 )
 """Output that implies exit code 1."""
 

@@ -14,6 +14,8 @@ _COUNTS = {
     "term": "last term",
     "tasks": "tasks in the store",
 }
+ACCEPTED = ".accepted"
+"""The ending of the measure for the failures that an expectation's `unless_down` accepts."""
 _UNLIMITED_AT_ZERO = (".parallelism", ".max_attempts", ".max_replicas_per_node")
 
 
@@ -25,7 +27,7 @@ class Axis(NamedTuple):
     symbol: str = ""
     """`s` or `%`; empty for a count."""
     qualifier: str = ""
-    """A word that says what a value means where there is no title, such as `failed`."""
+    """The words that say what a value means where there is no title, such as `failed requests`."""
 
     @property
     def spaced_symbol(self) -> str:
@@ -34,7 +36,7 @@ class Axis(NamedTuple):
 
     @property
     def suffix(self) -> str:
-        """The symbol and the qualifier, such as `% failed`."""
+        """The symbol and the qualifier, such as `% failed requests`."""
         return f"{self.spaced_symbol} {self.qualifier}".rstrip()
 
     @property
@@ -67,12 +69,19 @@ def build_axis(scenario: Scenario, measure: str) -> Axis:
     names = expect.derive_expectation_names(scenario.expect)
     expectations = {expectation.kind: expectation for expectation in reversed(scenario.expect)}
     expectations |= zip(names, scenario.expect, strict=True)
-    check = expectations[measure].check if measure in expectations else None
+    name = measure.removesuffix(ACCEPTED)
+    check = expectations[name].check if name in expectations else None
     match check:
+        case expect.Availability(measures_downtime=True) if name != measure:
+            return Axis("accepted downtime (s)", None, "s", qualifier="down")
+        case expect.Availability() if name != measure:
+            return Axis("accepted failed requests", qualifier="failed requests")
         case expect.Availability():
             return _build_availability_axis(check)
         case expect.DataKept():
             return Axis("tasks that lost their data", 0, qualifier="lost data")
+        case expect.Exposure():
+            return Axis("nodes with forbidden access", 0, qualifier="nodes")
         case expect.Raft(leader_changes=None):
             return Axis("committed entries lost", check.committed_lost, qualifier="lost")
         case expect.Raft():
@@ -111,11 +120,11 @@ def _build_availability_axis(check: expect.Availability) -> Axis:
         return Axis(title, seconds(limit), "s", qualifier=f"p{percent} latency")
     if isinstance(check.failed_requests, Portion):
         share = check.failed_requests.millionths / 1e4
-        return Axis("failed requests (%)", share, "%", qualifier="failed")
+        return Axis("failed requests (%)", share, "%", qualifier="failed requests")
     if check.failed_requests is not None:
-        return Axis("failed requests", check.failed_requests, qualifier="failed")
+        return Axis("failed requests", check.failed_requests, qualifier="failed requests")
     if check.broken_connections is not None:
-        return Axis("broken connections", check.broken_connections, qualifier="broken")
+        return Axis("broken connections", check.broken_connections, qualifier="broken connections")
     if isinstance(check.min, Portion):
         share = check.min.millionths / 1e4
         return Axis("lowest share of running tasks (%)", share, "%", qualifier="healthy")

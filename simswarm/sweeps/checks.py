@@ -26,7 +26,7 @@ class CheckResult(NamedTuple):
     waited: float | None = None
     """The lower bound of a censored time, in seconds."""
     unit: str = ""
-    """The text after the value, such as `% failed`."""
+    """The text after the value, such as `% failed requests`."""
     cause: str | None = None
     """A few words that explain a failure which the value doesn't, such as `web 4/5`."""
     accepted: float = 0

@@ -37,9 +37,15 @@ from simswarm.scenario.text.settings import SettingPathError, parse_setting
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, StrategyError
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.strategies import Strategy
+from simswarm.sweeps.axes import ACCEPTED
 from simswarm.sweeps.checks import extract_value, list_checks, list_checks_after_bug
 from simswarm.sweeps.functions import call_measure
-from simswarm.sweeps.notes import describe_run, find_begin_failure, list_checks_not_passed
+from simswarm.sweeps.notes import (
+    describe_run,
+    find_begin_failure,
+    find_note_subjects,
+    list_checks_not_passed,
+)
 from simswarm.sweeps.phases import INFIX
 from simswarm.sweeps.strategies import find_strategy_path, pack_strategies
 
@@ -128,11 +134,16 @@ def run_job(job: Job) -> list[Row]:
             row["assumed"] = [list(astuple(assumption)) for assumption in run.assumptions]
             if notes := describe_run(run):
                 row["notes"] = notes
+                row["note_subjects"] = find_note_subjects(run)
             for name in job.measures:
                 if name in functions:
                     row[name] = call_measure(functions[name], run, where)
                     row[f"{name}.waited"] = None
                     row[f"{name}.partial"] = False
+                elif name.endswith(ACCEPTED):
+                    amounts = {outcome.name: outcome.accepted for outcome in run.expectations}
+                    row[name] = float(amounts[_find_expectation(result, name)["name"]])
+                    row[f"{name}.partial"] = is_partial(result, name)
                 else:
                     row[name], row[f"{name}.waited"] = measure(result, name)
                     row[f"{name}.partial"] = is_partial(result, name)
@@ -287,7 +298,7 @@ def _find_expectation(result: Result, name: str) -> Result:
     for key in ("name", "kind"):
         expectation: Result
         for expectation in result["expectations"]:
-            if expectation[key] == name:
+            if expectation[key] == name.removesuffix(ACCEPTED):
                 return expectation
     known = [expectation["kind"] for expectation in result["expectations"]] + sorted(COUNTS)
     raise ScenarioError(

@@ -27,8 +27,12 @@ from simswarm.swarm.base.words import plural
 _BEGIN_FAILED = "`begin: converged` failed"
 _QUOTED = ("no-quorum",)
 """The remarks of a run that a sweep repeats word for word, by code."""
-_CAVEATS = ("accepted-outages", "unreached-services", "data-without-volume")
-"""The remarks on what a pass doesn't show, which a sweep also repeats, by code."""
+_CAVEATS = {
+    "accepted-outages": "availability",
+    "unreached-services": "availability",
+    "data-without-volume": "data_kept",
+}
+"""The remarks on what a pass doesn't show, by code, with the kind of expectation they concern."""
 _SUMMARIES = {
     "stalled-store": (
         "the leader's store stalled (the model's queue on slow links was never recorded on Docker)"
@@ -106,14 +110,9 @@ def describe_run(run: Run) -> list[str]:
     if find_begin_failure(run.result) is not None:
         notes.append(f"{_BEGIN_FAILED}, so the scenario never began")
     notes += [remark.message for remark in run.remarks if remark.code in _QUOTED]
-    notes += [f"{remark.message}; this holds" for remark in run.remarks if remark.code in _CAVEATS]
     codes = {remark.code for remark in run.remarks}
     notes += [summary for code, summary in _SUMMARIES.items() if code in codes]
-    for result in run.expectations:
-        if result.interrupted or result.overlaps_update:
-            notes.append(f"the time of '{result.name}' may include the effects of another event")
-        if note := _describe_timing(result):
-            notes.append(note)
+    notes += find_note_subjects(run)
     for name, service in run.result["services"].items():
         if failure := _FAILED_UPDATE_STATES.get(service["update_outcome"]):
             notes.append(f"the update of {name} {failure}")
@@ -126,6 +125,25 @@ def describe_run(run: Run) -> list[str]:
             f"{name} ended with unschedulable tasks: '{reason}'" for reason in sorted(reasons)
         ]
     return notes
+
+
+def find_note_subjects(run: Run) -> dict[str, list[str]]:
+    """Return the notes that concern only some expectations, each with their names and kind."""
+    subjects = {}
+    for remark in run.remarks:
+        if kind := _CAVEATS.get(remark.code):
+            names = [result.name for result in run.expectations if result.kind == kind]
+            subjects[f"{remark.message}; this holds"] = [*names, kind]
+    for result in run.expectations:
+        # A kind that is also the name of an expectation refers to that expectation.
+        is_taken = any(other.name == result.kind for other in run.expectations)
+        names = [result.name] if is_taken else [result.name, result.kind]
+        if result.interrupted or result.overlaps_update:
+            note = f"the time of '{result.name}' may include the effects of another event"
+            subjects[note] = names
+        if note := _describe_timing(result):
+            subjects[note] = names
+    return subjects
 
 
 def _describe_timing(result: ExpectationResult) -> str:
@@ -156,27 +174,39 @@ def list_checks_not_passed(result: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def read_notes(folder: Path) -> dict[tuple[str, str], list[str]]:
-    """Return the notes in a sweep's journal, by cell and seed as they are written in `runs.csv`.
+def read_notes(folder: Path) -> dict[tuple[str, str], Row]:
+    """Return `notes` and `note_subjects` from a sweep's journal, by cell and seed as in `runs.csv`.
 
     Raises:
         OSError: The journal can't be opened.
-        ValueError: The journal is damaged.
+        TypeError, ValueError: The journal is damaged.
     """
     notes_by_run = {}
     with open_file(Journal(folder).path) as file:
         for line in file:
             if not line.endswith(b"\n"):  # The sweep was interrupted while it wrote this line.
                 break
-            match json.loads(line):
+            match row := json.loads(line):
                 case {"cell": cell, "seed": seed, "notes": list(notes)}:
-                    notes_by_run[str(cell), str(seed)] = [str(note) for note in notes]
+                    subjects = dict(row.get("note_subjects", {}))
+                    notes_by_run[str(cell), str(seed)] = {
+                        "notes": [str(note) for note in notes],
+                        "note_subjects": {note: list(names) for note, names in subjects.items()},
+                    }
                 case {"notes": _}:
                     raise ValueError("a line has invalid notes")
     return notes_by_run
 
 
-def summarize_notes(rows: Iterable[Row]) -> list[str]:
-    """Return notes such as `the update of api was rolled back in 3 runs`."""
-    counts = Counter(note for row in rows for note in row.get("notes", ()))
+def summarize_notes(rows: Iterable[Row], measure: str | None = None) -> list[str]:
+    """Return notes such as `the update of api was rolled back in 3 runs`.
+
+    With `measure`, omit the notes that concern only other measures.
+    """
+    counts = Counter(
+        note
+        for row in rows
+        for note in row.get("notes", ())
+        if measure is None or measure in row.get("note_subjects", {}).get(note, [measure])
+    )
     return [f"{note} in {plural(count, 'run')}" for note, count in sorted(counts.items())]

@@ -9,6 +9,7 @@ For example:
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import zip_longest
@@ -135,7 +136,7 @@ def _format_check(results: Collection[CheckResult], runs: int) -> str:
         return "-"
     counts = Counter(result.verdict for result in results)
     verdicts = ", ".join(
-        word if runs == 1 else f"{counts[verdict]} {word}"
+        word if runs == 1 else f"{plural(counts[verdict], 'run')} {word}"
         for verdict, word in (("fail", "no" if runs == 1 else "failed"), ("undecided", "undecided"))
         if counts[verdict]
     )
@@ -164,8 +165,10 @@ def _format_sample(sample: Sample, unit: str) -> str | None:
     if not sample.size:
         return None
     low, median, high = (_format_quantile(sample, share) for share in (0.1, 0.5, 0.9))
+    if median == "1":
+        unit = re.sub(r"^( .+)s$", r"\1", unit)  # What is counted becomes singular.
     text = f"{median}{unit}" if low == high else f"{median}{unit} ({low}..{high})"
-    return f"{text}, {sample.unmeasured} not measured" if sample.unmeasured else text
+    return f"{text}, {plural(sample.unmeasured, 'run')} not measured" if sample.unmeasured else text
 
 
 def _format_quantile(sample: Sample, share: float) -> str:

@@ -42,7 +42,7 @@ from simswarm.scenario.text.settings import find_equivalent_path
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND, parse_duration
 from simswarm.swarm.base.words import plural
-from simswarm.sweeps.axes import Axis, build_axis, is_unlimited_at_zero
+from simswarm.sweeps.axes import ACCEPTED, Axis, build_axis, is_unlimited_at_zero
 from simswarm.sweeps.job import Cell, load_cell_scenario
 from simswarm.sweeps.labels import choose_line_styles, name_settings
 from simswarm.sweeps.notes import summarize_notes
@@ -142,7 +142,11 @@ class Table:
         for expectation, own_name in zip(expectations, names, strict=True):
             # If another expectation has this kind as its name, the column belongs to that one.
             if expectation.kind in self.measures and expectation.kind not in names:
-                for ending in (*_MEASURE_ENDINGS, *(INFIX + phase.key for phase in Phase)):
+                for ending in (
+                    *_MEASURE_ENDINGS,
+                    ACCEPTED,
+                    *(INFIX + phase.key for phase in Phase),
+                ):
                     if name == own_name + ending:
                         return expectation.kind + ending
         return name
@@ -327,11 +331,12 @@ class Table:
         """
         return {label: sample(rows, measure) for label, rows in self._group_rows(paths).items()}
 
-    def list_notes(self, paths: Sequence[str]) -> list[str]:
+    def list_notes(self, paths: Sequence[str], measure: str | None = None) -> list[str]:
         """Return the notes of a figure: pooled settings, and each cell's notes.
 
         Args:
             paths: The grid paths that the figure distinguishes.
+            measure: The figure's measure. Notes on other measures are omitted.
 
         :meta private:
         """
@@ -342,9 +347,9 @@ class Table:
                 pooled.append(f"{name} ({', '.join(values)})")
         notes = [f"each curve is pooled over {' and '.join(pooled)}"] if pooled else []
         notes += self._warnings
-        cells = {
-            label: summarize_notes(rows) for label, rows in self._group_rows(self.grid).items()
-        }
+        groups = self._group_rows(self.grid)
+        subject = None if measure is None else measure.removesuffix(ACCEPTED)
+        cells = {label: summarize_notes(rows, subject) for label, rows in groups.items()}
         counts = Counter(note for own in cells.values() for note in own)
         shared = [note for note in counts if counts[note] == len(cells) > 1]
         notes += [f"{note} of every cell" for note in shared]
@@ -400,7 +405,7 @@ class Table:
             groups = self._group_rows(paths)
             samples = {label: sample(rows, measure) for label, rows in groups.items()}
             column = "seconds" if axis.symbol == "s" else "value"
-            notes = self._list_legend_notes(paths)
+            notes = self._list_legend_notes(paths, measure)
             styles = choose_line_styles(groups, paths)
             drawing = ecdf(
                 title, axis.title, samples, limits, column=column, styles=styles, notes=notes, ax=ax
@@ -425,7 +430,7 @@ class Table:
             limits,
             is_categorical=has_unlimited,
             styles=choose_line_styles(groups, others),
-            notes=self._list_legend_notes(self.grid),
+            notes=self._list_legend_notes(self.grid, measure),
             ax=ax,
         )
         return self._protect_inputs(drawing)
@@ -448,14 +453,15 @@ class Table:
         self, measure: str, paths: Sequence[str], limits: Sequence[Limit], ax: Axes | None
     ) -> Drawing:
         if measure not in (suitable := self._list_measures_with_phases()):
-            names = ", ".join(suitable) or "none, because no `converged` or `update` took any time"
-            raise ValueError(f"'{measure}' has no phases; the measures with phases are: {names}")
-        bars = [
-            Bar(label, sample(rows, measure), list_run_phases(rows, measure))
-            for label, rows in self._group_rows(paths).items()
-        ]
+            known = ", ".join(suitable) or "none, because no `converged` or `update` took any time"
+            raise ValueError(f"'{measure}' has no phases; the measures with phases are: {known}")
+        names = name_settings(self.grid)
+        bars = []
+        for label, rows in self._group_rows(paths).items():
+            settings = {names[path]: str(rows[0][path]) for path in paths}
+            bars.append(Bar(label, sample(rows, measure), list_run_phases(rows, measure), settings))
         keys = [name.rpartition(INFIX)[2] for name in list_phase_columns(self._rows, [measure])]
-        notes = self._list_legend_notes(paths)
+        notes = self._list_legend_notes(paths, measure)
         if omitted := len(self) - sum(len(bar.runs) for bar in bars):
             notes.insert(0, f"omitted: {plural(omitted, 'run')} without a time")
         title = f"{self.name}: {measure}"
@@ -479,8 +485,8 @@ class Table:
         summary = values.summarize(axis.spaced_symbol, kind)
         return f"{summary}  [{axis.title}]" if axis.qualifier else summary
 
-    def _list_legend_notes(self, paths: Sequence[str]) -> list[str]:
-        notes = self.list_notes(paths)
+    def _list_legend_notes(self, paths: Sequence[str], measure: str) -> list[str]:
+        notes = self.list_notes(paths, measure)
         if failed := int(np.sum(self["verdict"] == "bug")):
             notes.insert(0, f"without {plural(failed, 'run')} in which simswarm failed")
         if len(notes) > MAX_NOTES:

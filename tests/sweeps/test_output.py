@@ -75,7 +75,7 @@ def test_several_seeds_give_counts_quantiles_and_an_interval():
         return [CheckResult("up", "pass" if seed < 8 else "fail", "late", seed, unit=" s")]
 
     summaries = summarize({}, 10, list_checks)
-    assert format_table(summaries, 100)[1] == "7 of 10 (39.7..89.2%)  5 s (1..9), 3 failed"
+    assert format_table(summaries, 100)[1] == "7 of 10 (39.7..89.2%)  5 s (1..9), 3 runs failed"
     (outcome,) = build_outcomes(summaries)
     assert outcome.status == "failed"
     assert outcome.message == "seed 8: late\nfailed in 3 of 10 runs: seeds 8, 9, 10"

@@ -1,8 +1,11 @@
 """A sweep's figure shows each run, and phases appear in the order in which they happen."""
 
+from itertools import product
 from pathlib import Path
 
 import pytest
+from matplotlib import rc_context
+from matplotlib.figure import Figure
 
 import simswarm
 from simswarm.cli.app import run
@@ -85,3 +88,29 @@ def test_a_saved_sweep_keeps_the_order_and_prints_the_statistic_of_its_figure(
     assert [name for name in read_csv(Path("it.csv"))[0] if name in phases] == phases
     assert run(["plot", "last", "--by", "workers", "--out", "it.csv"]) == 0
     assert "workers=1: 2 runs  p10 " in capsys.readouterr().err
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("layout", ["constrained", None])
+@pytest.mark.parametrize("font_size", [8, 10])
+def test_four_bars_of_phases_fit_one_column_of_a_paper(layout, font_size):
+    grid = ("cluster.managers", "cluster.raft.election_tick")
+    phases = {"election": 10, "detection": 15, "restart_delay": 5, "pull": 3, "start": 1}
+    rows = [
+        dict(zip(grid, values, strict=True))
+        | {"verdict": "pass", column: 34}
+        | {f"converged.phase.{key}": time for key, time in phases.items()}
+        for values in product((3, 5), (10, 20))
+        for column in ("converged", "converged.waited")
+    ]
+    with rc_context({"font.size": font_size}):
+        figure = Figure((3.3, 2.4), layout=layout)
+        axes = figure.subplots()
+        Table("it", grid, ("converged",), rows, None).plot(kind="phases", ax=axes)
+        figure.draw_without_rendering()
+    texts = [*axes.get_yticklabels(), *axes.texts, axes.yaxis.label, axes.get_legend()]
+    boxes = [text.get_window_extent() for text in texts]
+    for box in boxes:
+        assert box.count_overlaps(boxes) == 1
+        assert all(figure.bbox.contains(*corner) for corner in box.corners())
+    assert axes.bbox.width > figure.bbox.width / 2

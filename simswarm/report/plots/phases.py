@@ -47,6 +47,8 @@ class Bar(NamedTuple):
     label: str
     sample: Sample
     runs: Sequence[Mapping[str, float]]
+    settings: Mapping[str, str]
+    """The value of each setting that distinguishes the groups, by name."""
 
 
 class _PhaseRow(NamedTuple):
@@ -144,7 +146,8 @@ def plot_phases(
     backdrop = {"color": axes.get_facecolor(), "pad": 0}  # hides the limit's line
     for position, (bar, mean) in enumerate(zip(bars, means, strict=True)):
         (end,) = _draw_bars(axes, keys, [mean], [position - 0.4, position - 0.2], edge)
-        text = f"mean {bar.sample.format_mean()}" if bar.runs else "not measured"
+        prefix = "mean " if canvas.is_own_figure else ""
+        text = prefix + bar.sample.format_mean() if bar.runs else "not measured"
         axes.text(end + edge / 80, position - 0.3, text, va="center", size=size, bbox=backdrop)
         height = 0.53 / max(5, len(bar.runs))
         bounds = [position - 0.13 + height * index for index in range(len(bar.runs) + 1)]
@@ -152,9 +155,13 @@ def plot_phases(
         for index in range(len(bar.sample.reached), len(ends)):
             axes.plot(ends[index], bounds[index] + height / 2, "k>", markersize=4)
     draw_limits(axes, limits, edge, is_vertical=True)
-    axes.set_yticks(range(len(bars)), labels, size=size, parse_math=False)
+    if canvas.is_own_figure:
+        axes.set_yticks(range(len(bars)), labels, size=size, parse_math=False)
+        canvas.notes.append("top bar: the mean · below it: each run, from fastest to slowest")
+    else:
+        _label_compactly(canvas, bars)
     axes.set(xlabel="time (s)", xlim=(0, edge), ylim=(len(bars) - 0.5, -0.5))
-    canvas.notes += ["top bar: the mean · below it: each run, from fastest to slowest", *notes]
+    canvas.notes += notes
     canvas.add_bottom_legend(columns=5)
     rows: list[dict[str, Any]] = [
         {"label": bar.label, "runs": len(bar.runs), "never_converged": len(bar.sample.waited)}
@@ -162,6 +169,20 @@ def plot_phases(
         for bar, mean in zip(bars, means, strict=True)
     ]
     return canvas.finish(list(rows[0]), rows)
+
+
+def _label_compactly(canvas: Canvas, bars: Sequence[Bar]) -> None:
+    """Label each bar only with its values, because the caller's axes may be small."""
+    axes = canvas.axes
+    labels = [", ".join(bar.settings.values()) or bar.label for bar in bars]
+    axes.set_yticks(range(len(bars)), [fill(label, 24) for label in labels], parse_math=False)
+    axes.set_ylabel(", ".join(bars[0].settings).replace("_", " "), parse_math=False)
+    counts = [len(bar.runs) for bar in bars]
+    fewest, most = min(counts), max(counts)
+    runs = plural(most, "run") if fewest == most else f"{fewest} to {most} runs"
+    canvas.notes.append(f"top bar: the mean · below it: {runs}")
+    if any(bar.sample.waited for bar in bars):
+        axes.plot([], [], "k>", markersize=4, label="unfinished")
 
 
 def average_phases(runs: Sequence[Mapping[str, float]], keys: Iterable[str]) -> dict[str, float]:

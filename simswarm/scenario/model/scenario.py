@@ -103,8 +103,8 @@ class Sweep(FrozenModel):
     grid: Mapping[str, tuple[Any, ...]] = Field(default_factory=dict)
     """The values to try, keyed by path (`cluster.managers`, `events.ID.link.loss`)."""
     measure: Many[Text] | None = None
-    """Kinds or names of expectations, or `leader_changes` and other metrics; default: every
-    expectation that measures a duration."""
+    """Kinds or names of expectations, or `leader_changes` and other metrics. They precede the
+    other expectations that measure a number."""
 
 
 class Live(FrozenModel):

@@ -124,7 +124,10 @@ def test_the_accepted_and_the_counted_failures_add_up_to_those_of_the_window(
 @pytest.mark.parametrize(
     ("limit", "entry"),
     [
-        (REQUESTS | {"failed_requests": "1%"}, r"\d+ failed, accepted; apart from that, 0% failed"),
+        (
+            REQUESTS | {"failed_requests": "1%"},
+            r"\d+ failed requests, accepted; apart from that, 0% failed requests",
+        ),
         (DOWNTIME, r"[\d.]+ s down, accepted; apart from that, 0 s down"),
     ],
 )

@@ -79,7 +79,7 @@ def test_a_measure_named_after_a_kind_stands_for_all_of_that_kind():
         *BOTH,
         "leader_changes",
     )
-    assert plan(load_scenario(FILE + sweep % "converged after most")).measures == BOTH[1:]
+    assert plan(load_scenario(FILE + sweep % "converged after most")).measures == BOTH[::-1]
 
 
 def test_a_name_comes_before_a_kind_when_something_is_measured():
