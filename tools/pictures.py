@@ -138,7 +138,7 @@ def main() -> None:
         save(render(simswarm.run("scenario.yaml").plot("requests").figure), "tutorial-requests.png")
         save(render(simswarm.run("rolling-update").plot("tasks").figure), "rolling-update.png")
         heartbeat = "cluster.dispatcher_heartbeat"
-        table = simswarm.sweep("outage.yaml", seeds=10, grid={heartbeat: ["1s", "2s", "5s"]})
+        table = simswarm.sweep("outage.yaml", seeds=10, grid={heartbeat: ["1s", "3s", "5s"]})
         save(render(table.plot("converged", kind="phases").figure), "convergence.png")
         save(render(table.plot("converged", by=heartbeat).figure), "convergence-by-heartbeat.png")
         browser = next(filter(None, map(shutil.which, BROWSERS)), None)
