@@ -197,7 +197,7 @@ def test_a_service_can_be_removed_and_created_again_between_two_snapshots():
 def test_an_exit_counts_although_the_orchestrator_has_reacted_before_the_next_poll(state, exits):
     ended = task(state, 6 * SECOND) | {"DesiredState": "shutdown"}
     tasks = task(TaskState.RUNNING, 5 * SECOND), ended
-    facts = committed(*(Snapshot([one], [service()], [node()]) for one in tasks))
+    facts = committed(*(Snapshot([item], [service()], [node()]) for item in tasks))
     assert len(facts.services_by_name["web"].exits) == exits
 
 

@@ -73,7 +73,7 @@ Store.watch = watch
 
 
 class Swarm(NamedTuple):
-    """What a live swarm has left behind."""
+    """The files and keys that a live swarm has left behind."""
 
     folder: Path
     """The project's `.simswarm` directory."""
