@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -88,12 +89,14 @@ def test_a_docstring_does_not_count_towards_the_length_of_a_function(statements,
 
 def test_nothing_tracked_names_this_machine_or_a_place_outside_the_project():
     outside = ("/".join(("..", "shared")), "/".join(("", "work", "")), "/".join(("", "root", "")))
+    if not (ROOT / ".git").exists():
+        pytest.skip("only a clone knows which files are tracked")
+    listing = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, check=True)
     texts = [
-        path
-        for top in ROOT.glob("[!.]*")  # Don't walk through the virtual environments.
-        for path in (top, *top.rglob("*"))
-        if path.name.endswith((".py", ".md", ".toml", ".yaml", ".yml", ".lock", "Makefile"))
-        and not any(part.startswith(".") for part in path.relative_to(ROOT).parts)
+        ROOT / name
+        for name in listing.stdout.decode().split("\0")
+        if name.endswith((".py", ".md", ".toml", ".yaml", ".yml", ".lock", "Makefile"))
+        and (ROOT / name).exists()  # Its deletion may not be committed yet.
     ]
     assert len(texts) > 40
     for path in texts:
