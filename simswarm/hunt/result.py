@@ -45,7 +45,6 @@ from simswarm.report.viewer.raft_trace import extract_raft_steps
 from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
     CARD,
-    MODEL_VERSION,
     serialize_invariant,
     serialize_leader_changes,
     serialize_managers,
@@ -60,6 +59,7 @@ from simswarm.runner.verdict.premises import UnmetPremise, format_event_name
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base import values
+from simswarm.swarm.base.model_version import MODEL_VERSION
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.base.trace.scenario import Verdict
 from simswarm.swarm.model.versions import DEFAULT_ENGINE

@@ -24,7 +24,6 @@ from simswarm.quoting import format_path, quote
 from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.results import schema
 from simswarm.runner.results.bundle import format_bundle_name, write_bundle
-from simswarm.runner.results.result import MODEL_VERSION
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.assumptions import Assumption, format_assumption_lines
@@ -38,6 +37,7 @@ from simswarm.scenario.recorded_digest import (
 )
 from simswarm.swarm.base.errors import InvalidSpec, NotFound, PrivateFileWarning
 from simswarm.swarm.base.json_types import JsonObject
+from simswarm.swarm.base.model_version import MODEL_VERSION
 from simswarm.swarm.base.time import Duration, Span, parse_duration_argument
 from simswarm.swarm.base.trace.kinds import CLASSES, match_kinds
 from simswarm.swarm.base.trace.record import TraceRecord

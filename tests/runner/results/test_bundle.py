@@ -16,7 +16,7 @@ from simswarm.runner.results.bundle import (
     format_bundle_name,
     write_trace,
 )
-from simswarm.runner.results.result import MODEL_VERSION
+from simswarm.swarm.base.model_version import MODEL_VERSION
 
 TEXT = """\
 simswarm: 1
