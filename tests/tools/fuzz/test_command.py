@@ -16,7 +16,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:1d3a0b29ff0192c972e76ed5ba375a91f2c3aae449348db9a4e680d14112e5b5"
+DIGEST = "sha256:a6c2b21315e950410219ec9cb60f9ee5a8f5cde7c3f80af69af14f8c67ae947a"
 STORY = Path(__file__).with_name("control-plane.txt")
 SMALL = """\
 simswarm: 1
