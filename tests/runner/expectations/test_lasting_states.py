@@ -97,6 +97,37 @@ def test_a_crash_loop_does_not_keep_swarm_busy():
     assert check(running, RELEASE, crash, image="start: fail").verdict == "pass"
 
 
+def test_an_old_task_that_stops_beside_a_crash_loop_keeps_swarm_busy():
+    run = simswarm.run("""
+simswarm: 1
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack:
+  services:
+    web:
+      image: "web:1"
+      stop_grace_period: 90s
+      deploy: {update_config: {order: start-first, failure_action: continue}}
+images: {"web:1": {sigterm: ignore}, "web:2": {start: fail}}
+events: [{id: it, at: 2s, update: {service: web, image: "web:2"}}]
+expect: [running: {service: web, at_least: 1, after: it, within: 3s}]
+""")
+    assert run.verdict == "fail"
+
+
+def test_swarm_is_not_idle_while_an_isolated_leader_runs_the_only_task():
+    run = simswarm.run("""
+simswarm: 1
+begin: converged
+cluster: {managers: 3, workers: 0}
+stack: {services: {web: {image: "web:1"}}}
+copy: {services: {web: {tasks: [m1]}}}
+events: [{id: it, at: 2s, partition: [[m1]]}]
+expect: [running: {service: web, at_most: 1, after: it, within: 1s}]
+""")
+    assert run.verdict == "fail"
+
+
 def test_a_task_that_is_starting_keeps_swarm_busy():
     run = simswarm.run("""
 simswarm: 1
