@@ -23,7 +23,7 @@ from tools.benchmarks.audit import get_child_cpu_seconds
 ROOT = Path(__file__).parents[2]
 COMMANDS = (
     "run outage.yaml",
-    "sweep outage.yaml --seeds 1..10 --grid cluster.dispatcher_heartbeat=1s,2s,5s -j 1",
+    "sweep outage.yaml --seeds 1..10 --grid cluster.dispatcher_heartbeat=1s,3s,5s -j 1",
     "audit stack.yml --fix fixes.yml -j 1",
     "hunt outage.yaml --set expect=[] --seeds 1..20 -j 1",
     "init eight-services.yml && run scenario.yaml",
