@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, ClassVar, Protocol
 
 from simswarm.hunt.mutants import planted
@@ -62,12 +62,6 @@ class Counterexample:
     """True if shrinking has left no fault."""
     strategy: Strategy = SPREAD
     """The placement strategy. Of a user's function, `text` has only the name."""
-    finding: Finding | None = None
-    """The plan, in a managers-only hunt."""
-    found: Plan | None = None
-    """The plan before shrinking, in a managers-only hunt."""
-    outcome: Outcome | None = field(default=None, compare=False)
-    """The result with its trace, in a managers-only hunt."""
 
 
 class NotReproducible(SimswarmError):
@@ -196,7 +190,7 @@ def shrink_finding(
         shrinker = build_plan_shrinker(finding.plan, outcome, budget=budget, on_best=on_best)
         small = shrinker.shrink()
         necessary = shrinker.check_which_items_are_required()
-        outcome = play(small, keep_trace=True)
+        outcome = play(small)
     minimal = _build_counterexample(finding, small, outcome, seed)
     return dataclasses.replace(
         minimal, necessary=necessary, runs=shrinker.runs, reached_limit=shrinker.reached_limit
@@ -210,17 +204,13 @@ def _copy_finding_with_plan(finding: Finding, plan: Plan, outcome: Outcome) -> F
 def _build_counterexample(
     finding: Finding, plan: Plan, outcome: Outcome, seed: int | None
 ) -> Counterexample:
-    updated = _copy_finding_with_plan(finding, plan, outcome)
     return Counterexample(
         plan.seed if seed is None else seed,
-        write(updated),
+        write(_copy_finding_with_plan(finding, plan, outcome)),
         outcome.invariant,
         outcome.message,
         outcome.at_ns,
         outcome.digest,
         len(finding.plan.faults),
         tuple(format_fault(fault, plan) for fault in plan.faults),
-        finding=updated,
-        found=finding.plan,
-        outcome=outcome,
     )

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from simswarm.hunt.mutants import mutant, planted
-from simswarm.hunt.planfile import read, write
+from simswarm.hunt.planfile import read
 from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import PASSED, play
 from simswarm.hunt.search import Chunk, Search, run_chunk
@@ -66,14 +66,14 @@ def test_an_unknown_mutant_is_refused_with_the_list_of_known_ones():
 def test_a_shrunk_plan_still_fails_and_each_fault_is_necessary():
     seed, invariant, _ = found_within("D01", 400)
     caught = ManagersTarget("swarm", "D01").shrink(seed)
-    small = caught.finding.plan
-    assert caught.outcome.invariant == invariant
-    assert 0 < len(small.faults) < len(caught.found.faults)
+    again = read(caught.text)
+    small = again.plan
+    assert caught.invariant == invariant
+    assert 0 < len(small.faults) < caught.original_count
     assert all(caught.necessary)
-    again = read(write(caught.finding))
     with planted(again.mutant):
-        outcome = play(again.plan)
-        assert (outcome.invariant, outcome.digest) == (invariant, caught.outcome.digest)
+        outcome = play(small)
+        assert (outcome.invariant, outcome.digest) == (invariant, caught.digest)
         for position in range(len(small.faults)):
             rest = small.faults[:position] + small.faults[position + 1 :]
             assert play(replace(small, faults=rest)).invariant != invariant
