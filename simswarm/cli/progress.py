@@ -49,6 +49,10 @@ def show_progress_bar(
     yield report
 
 
+def _build_timed_columns(rich: Any) -> Any:
+    return rich.TextColumn("{task.description}"), rich.BarColumn(), rich.TimeElapsedColumn()
+
+
 @contextmanager
 def show_simulation_progress() -> Iterator[Callable[[int, int], None]]:
     """Show the progress of a run.
@@ -60,9 +64,6 @@ def show_simulation_progress() -> Iterator[Callable[[int, int], None]]:
     """
     total = 0
 
-    def columns(rich: Any) -> Any:
-        return rich.TextColumn("{task.description}"), rich.BarColumn(), rich.TimeElapsedColumn()
-
     def update(now: int, end: int) -> None:
         nonlocal total
         total = max(total, end)
@@ -73,7 +74,7 @@ def show_simulation_progress() -> Iterator[Callable[[int, int], None]]:
         line = f"simulated {seconds} of {total / 1e9:.0f} s" if end else before
         report(f"  {line}", description=line, completed=now if end else 0, total=max(total, 1))
 
-    with show_progress_bar(columns, total=1) as report:
+    with show_progress_bar(_build_timed_columns, total=1) as report:
         yield update
 
 
@@ -91,9 +92,6 @@ def show_seed_progress(seeds: Sequence[int], waited: float) -> Iterator[Callable
     first, *others = seeds
     percentages = dict.fromkeys(others, 0)
 
-    def columns(rich: Any) -> Any:
-        return rich.TextColumn("{task.description}"), rich.BarColumn(), rich.TimeElapsedColumn()
-
     def update(seed: int, percent: int) -> None:
         # A run can turn out longer than expected, but the display shouldn't go backwards.
         percentages[seed] = max(percentages[seed], percent)
@@ -102,7 +100,7 @@ def show_seed_progress(seeds: Sequence[int], waited: float) -> Iterator[Callable
         line += f" (--seed {first} skips them)"
         report(f"  {line}", description=line, completed=done)
 
-    with show_progress_bar(columns, waited, total=100) as report:
+    with show_progress_bar(_build_timed_columns, waited, total=100) as report:
         update(others[0], 0)
         yield update
 
