@@ -5,7 +5,7 @@ trace ──> follower.py ──> path.py: steps, with time and decision ──>
 """
 
 from simswarm.report.task_path.follower import TaskPaths
-from simswarm.report.task_path.path import COMPONENTS, Component, PathStep, Progress, TaskPath
+from simswarm.report.task_path.path import COMPONENTS, PathStep, Progress, TaskPath
 from simswarm.report.task_path.text import (
     describe_step,
     explain_task_path,
@@ -15,7 +15,6 @@ from simswarm.report.task_path.text import (
 
 __all__ = [
     "COMPONENTS",
-    "Component",
     "PathStep",
     "Progress",
     "TaskPath",
