@@ -23,7 +23,7 @@ from simswarm.report.plots.phases import average_phases
 from simswarm.report.plots.sample import Sample, format_bound
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
-from simswarm.sweeps.job import BUG, Cell, Job, run_job
+from simswarm.sweeps.job import Cell, Job, run_job
 from simswarm.sweeps.phases import list_run_phases
 from simswarm.sweeps.sweep import sample
 from tools.origin import ROOT, written_by
@@ -42,7 +42,14 @@ CHANGES = {
         {"at": "0s", "docker": "service create --detach --name batch --replicas 0 shop/batch:1"},
         {"id": "grow", "at": "1s", "scale": {"web": 9, "batch": 10}},
         {"id": "outage", "at": "30s", "crash": "zone=a"},
-        {"id": "noise", "at": "30s", "link": {"from": "all", "to": "all", "loss": "0%"}},
+        # Heavy loss can take nodes down again. If it outlasted the run, such a run would be
+        # undecided, and have no time.
+        {
+            "id": "noise",
+            "at": "30s",
+            "link": {"from": "all", "to": "all", "loss": "0%"},
+            "for": f"{LIMIT + 9}s",
+        },
     ],
     "expect": [{"converged": {"after": "outage", "within": f"{LIMIT}s"}}],
 }
@@ -110,8 +117,8 @@ The swarm and the stack are those of `{scenario}`: three managers
 and the workers in three zones. `web` is scaled to as many replicas as there are workers, and a
 service `batch` without a network is added. Then zone `a` crashes permanently, with the leader and a
 third of the workers, and from that moment every link loses packets. The time runs from the crash
-until the expectation `converged` holds: there is a leader, all tasks run, and every node that is up
-is ready.
+until the expectation `converged` first holds: there is a leader, all tasks run, and every node that
+is up is ready. Under heavy loss, the swarm may lose nodes again afterwards.
 
 Each panel varies one parameter. The others stay at {base.workers} workers, {base.replicas} replicas
 of `batch`, {base.loss} % loss, and Docker's default of {base.heartbeat} s for the agents' heartbeat
@@ -135,7 +142,7 @@ def measure(
     """Return the convergence times and phases of each point; `run` maps a function over jobs.
 
     Raises:
-        RuntimeError: a run crashed, or failed although it converged in time.
+        RuntimeError: a run crashed, was undecided, or failed although it converged in time.
     """
     text = format_locked_scenario(load_scenario(ROOT / SCENARIO, CHANGES, runnable=True))
     jobs = [
@@ -145,7 +152,7 @@ def measure(
     ]
     rows = [row for found in run(run_job, jobs) for row in found]
     for row in rows:
-        if row["verdict"] == BUG or (row["verdict"] == "pass") == (row["converged"] is None):
+        if row["verdict"] != ("fail" if row.get("converged") is None else "pass"):
             raise RuntimeError(f"{points[row['cell']]}: unexpected result {row}")
     groups = {point: [row for row in rows if points[row["cell"]] == point] for point in points}
     return (

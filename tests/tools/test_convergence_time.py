@@ -35,8 +35,15 @@ def test_more_replicas_take_longer_to_replace():
     assert samples[few].reached[0] + 3 < samples[many].reached[0]
 
 
-def test_a_run_that_fails_for_another_reason_is_not_drawn():
-    row = {"cell": 0, "seed": 1, "verdict": "fail", "converged": 50.0}
+@pytest.mark.slow
+def test_a_swarm_that_converges_and_later_loses_a_node_has_a_time():
+    samples, _ = measure([LOSSY], [6])
+    assert len(samples[LOSSY].reached) == 1
+
+
+@pytest.mark.parametrize(("verdict", "seconds"), [("fail", 50.0), ("undecided", None)])
+def test_a_run_that_is_undecided_or_fails_for_another_reason_is_not_drawn(verdict, seconds):
+    row = {"cell": 0, "seed": 1, "verdict": verdict, "converged": seconds}
     with pytest.raises(RuntimeError, match="unexpected result"):
         measure([Point()], [1], lambda *_: [[row]])
 
