@@ -122,6 +122,14 @@ class Disaster:
         """Return the Raft ids of a node's group by name; none unless it runs a manager."""
         return {member.name: member.raft_id for member in self.world.host(node).list_raft_members()}
 
+    def lists_removed_member(self, node: str) -> bool:
+        """Return True if a node's Raft group still has a member that `node rm` has banned."""
+        host = self.world.host(node)
+        if (manager := get_manager(host)) is None:
+            return False
+        banned = {id for cluster in manager.store.find(Cluster) for id, _ in cluster.blacklisted}
+        return any(member.node_id in banned for member in host.list_raft_members())
+
     def act(self, **action: object) -> None:
         """Begin an action of a scenario, which may fail."""
         self.runner.inject(Event.model_validate({"at": "0s", "may_fail": True, **action}))
@@ -253,8 +261,13 @@ class Disaster:
     def check_recovery(self, leader: str | None) -> None:
         """Require a leader with all acknowledged writes, except where Docker also has none."""
         if leader is None:
-            # Exempt: a group of two loses its quorum if a crash interrupts a change of role.
             sizes = [len(members) for members in map(self.list_members, self.nodes) if members]
+            if sizes == [2, 2] and any(map(self.lists_removed_member, self.nodes)):
+                # Exempt: `node rm` has overtaken the second manager's join. Swarm checks for a
+                # Raft member only before it proposes the removal.
+                # Source: swarmkit manager/controlapi/node.go (RemoveNode).
+                return
+            # Exempt: a group of two loses its quorum if a crash interrupts a change of role.
             assert sizes == [2], "no write succeeds"
             return
         members = self.list_members(leader)

@@ -24,3 +24,12 @@ def test_a_swarm_recovers_from_generated_disasters(count):
 )
 def test_a_swarm_recovers_from_a_rare_disaster(seed):
     Disaster(seed).run()
+
+
+@pytest.mark.slow
+def test_removing_the_second_manager_while_it_joins_costs_the_quorum():
+    disaster = Disaster(2915)
+    assert not disaster.lists_removed_member("m1")
+    disaster.run()
+    assert disaster.lists_removed_member("m1")
+    assert disaster.leader is None
