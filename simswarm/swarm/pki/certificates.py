@@ -55,6 +55,17 @@ Source: swarmkit CertBackdate.
 MAX_REQUEST_BYTES = 8192
 MAX_CHAIN_BYTES = 32 * 1024
 """The size limit for parsing a certificate chain; it exceeds any chain that a swarm uses."""
+X509_ERRORS = (
+    ValueError,
+    TypeError,
+    InvalidSignature,
+    UnsupportedAlgorithm,
+    x509.DuplicateExtension,
+    x509.ExtensionNotFound,
+    x509.InvalidVersion,
+    x509.UnsupportedGeneralNameType,
+)
+"""What `cryptography` raises for a malformed certificate or request; they share no base class."""
 _SERIAL_BYTES = 20
 
 
@@ -164,7 +175,7 @@ def extract_csr_public_key(request: bytes) -> ec.EllipticCurvePublicKey:
         parsed = x509.load_pem_x509_csr(request)
         public = parsed.public_key()
         has_valid_signature = parsed.is_signature_valid
-    except (ValueError, TypeError, UnsupportedAlgorithm, InvalidSignature):
+    except X509_ERRORS:
         raise InvalidSpec("CSR Decode failed") from None
     if not has_valid_signature:
         raise InvalidSpec("CSR Decode failed: it is not signed with its key")
@@ -292,7 +303,7 @@ def is_root_certificate(certificate: bytes) -> bool:
     try:
         is_ca = root.extensions.get_extension_for_class(x509.BasicConstraints).value.ca
         root.verify_directly_issued_by(root)
-    except (ValueError, TypeError, x509.ExtensionNotFound, InvalidSignature, UnsupportedAlgorithm):
+    except X509_ERRORS:
         return False
     return is_ca
 
@@ -327,7 +338,7 @@ def parse_chain(chain: bytes) -> tuple[x509.Certificate, ...]:
         raise InvalidSpec("too many certificates")
     try:
         return tuple(x509.load_pem_x509_certificates(chain))
-    except ValueError:
+    except X509_ERRORS:
         raise InvalidSpec("not a certificate") from None
 
 

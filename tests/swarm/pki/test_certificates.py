@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.x509.oid import NameOID
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from simswarm.swarm.base.effects import Identity
@@ -174,11 +174,23 @@ def test_crt09_invalid_certificates_are_refused():
 # cryptography warns of a negative serial number; the signature check then refuses the certificate.
 @pytest.mark.filterwarnings("ignore:Parsed a serial number which wasn't positive")
 @given(st.integers(0, len(certificate()) - 1), st.integers(0, 255))
+@example(44, ord("a"))  # an invalid version
 def test_a_modified_certificate_is_refused_or_proves_the_same_identity(place, byte):
     damaged = bytearray(certificate())
     damaged[place] = byte
     with suppress(Untrusted):
         assert verify(bytes(damaged), ROOT.certificate, NOW).subject == W1
+
+
+@pytest.mark.filterwarnings("ignore:Parsed a serial number which wasn't positive")
+@given(st.integers(0, len(ROOT.certificate) - 1), st.integers(0, 255))
+@example(44, ord("a"))  # an invalid version
+@example(328, ord("E"))  # a duplicate extension
+def test_a_modified_root_is_refused_or_proves_the_same_identity(place, byte):
+    damaged = bytearray(ROOT.certificate)
+    damaged[place] = byte
+    with suppress(Untrusted):
+        assert verify(certificate(), bytes(damaged), NOW).subject == W1
 
 
 @given(st.binary(max_size=300))
@@ -189,6 +201,7 @@ def test_arbitrary_bytes_are_refused_as_a_signing_request_without_other_exceptio
 
 
 @given(st.integers(0, len(create_csr(KEY)) - 1), st.integers(0, 255))
+@example(46, ord("k"))  # an invalid version
 def test_a_request_that_was_changed_is_refused_or_for_the_same_key(place, byte):
     damaged = bytearray(create_csr(KEY))
     damaged[place] = byte
