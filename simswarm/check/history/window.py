@@ -164,6 +164,10 @@ class _WindowSearch:
             return [timeline.initial]
         if timeline.first_append < window.begin:
             return [KnownSuffix()]
+        if timeline.first_append < window.end:
+            # An append can extend a value that no operation names.
+            written = timeline.first_writes.items()
+            return [timeline.initial, *(value for value, since in written if since < window.begin)]
         needed: dict[Frozen, None] = {}
         for operation in (*self._get_required_operations(window), *overlapping_operations):
             match operation.action:

@@ -113,6 +113,14 @@ def test_a_string_that_shrinks_is_a_window_of_two_reads():
     assert [operation.output for operation in window.operations] == ["abcdefgh", "abcdefg"]
 
 
+def test_the_first_append_may_extend_any_earlier_value():
+    fault = [write("x", 0, 1), write("y", 2, 3), read("x", 4, 5)]
+    fine = [write("a", 10, 11), read("a", 12, 13), read("ab", 14, 17), append("b", 15, 18)]
+    window = check([*fault, *fine], Register("")).window
+    assert window is not None
+    assert window.numbers == (1, 2)
+
+
 def test_operations_that_cannot_change_anything_are_not_shown_around():
     history = [
         write(1, 0, 1),
