@@ -24,6 +24,10 @@ _LAST_UTC_TIME_YEAR = 2049
 """Later dates are encoded as GeneralizedTime. Source: RFC 5280, 4.1.2.5."""
 
 
+class InvalidVersion(Exception):
+    """Caught by simswarm, but never raised here: the version isn't read."""
+
+
 class Certificate:
     """A signed certificate."""
 

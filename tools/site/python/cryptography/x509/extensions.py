@@ -14,6 +14,14 @@ class ExtensionNotFound(Exception):
     """Raised if a certificate lacks an extension."""
 
 
+class DuplicateExtension(Exception):
+    """Caught by simswarm, but never raised here: asn1crypto accepts a repeated extension."""
+
+
+class UnsupportedGeneralNameType(Exception):
+    """Caught by simswarm, but never raised here: no alternative names are read."""
+
+
 class BasicConstraints(NamedTuple):
     ca: bool
     path_length: int | None
