@@ -65,7 +65,7 @@ X509_ERRORS = (
     x509.InvalidVersion,
     x509.UnsupportedGeneralNameType,
 )
-"""What `cryptography` raises for a malformed certificate or request; they share no base class."""
+"""The exceptions of `cryptography` for a malformed certificate or request."""
 _SERIAL_BYTES = 20
 
 
