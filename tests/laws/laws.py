@@ -30,6 +30,7 @@ from simswarm.sweeps.sweep import plan
 from simswarm.worlds.sim.machine.containers import LOST
 from tests.laws.scenarios import Document
 from tests.laws.timings import (
+    check_budget,
     check_closed_window,
     check_end,
     check_missing_deadline,
@@ -132,6 +133,9 @@ def _find_judged_period(check: Document, passed_at: Instant, run: Run) -> tuple[
     event, _, end = check.get("during", "").partition("..")
     first = round(run.result["marks"].get(event, 0) * SECOND)
     _, _, length = end.partition(" + ")
+    if event and not end:  # A budget lasts longer, but claims at least the event's `for`.
+        (undo_after,) = (item.undo_after for item in run.scenario.events if item.id == event)
+        return first, (first + undo_after if undo_after else passed_at) - 1
     return first, (first + parse_duration(length) if length else passed_at) - 1
 
 
@@ -262,5 +266,6 @@ LAWS = (
     check_end,
     check_shorter_deadline,
     check_unused_label,
+    check_budget,
     check_phases,
 )

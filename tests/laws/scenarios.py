@@ -162,7 +162,7 @@ def _generate_expectations(random: Random, scenario: Document) -> list[Document]
     def window() -> Document:
         id = random.choice(ids)
         end = random.choice(["end", f"{id} + 30s" if may_prolong else f"{id} + 5s"])
-        return random.choice([{}, {"during": f"{id}..{end}"}])
+        return random.choice([{}, {"during": f"{id}..{end}"}, {"during": id}])
 
     def timing() -> Document:
         return random.choice([window(), window(), deadline(), deadline(), {"during": "end"}])

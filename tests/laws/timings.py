@@ -20,6 +20,7 @@ from tests.laws.scenarios import Document
 
 LASTING_KINDS = {"running", "spread", "placement"}
 """The kinds of expectation whose state must last, if they have a deadline."""
+BUDGET_KINDS = {"availability", "data_kept", "raft"}
 
 
 def _get_keys(entry: Document) -> Document:
@@ -225,6 +226,7 @@ def compare_with_unused_label(scenario: Document, run: Run, random: Random) -> I
     (event,) = scenario["events"]
     if not failed or (start := _resolve_time(event["id"], run)) is None:
         return
+    # All of these lie before the deadline of two minutes.
     for delays in ((0.5, 1.5, 2.5), (4, 6, 9, 13, 20, 30, 45, 70, 100)):
         busy = {
             time: expect
@@ -238,3 +240,30 @@ def compare_with_unused_label(scenario: Document, run: Run, random: Random) -> I
             label = {"at": f"{time}s", "label": {"m1": {"unused": "yes"}}, "may_fail": True}
             edited = scenario | {"events": [event, label], "expect": busy[time]}
             yield from _compare_failures(run, edited, f"with a label at {time} s")
+
+
+# ── 10. A budget includes the recovery ───────────────────────────────────────────────────────
+
+
+def check_budget(scenario: Document, run: Run, random: Random) -> Iterator[str]:
+    """Compare each budget for the first event alone with one that lasts from it until the end."""
+    return filter(None, compare_budgets(scenario))
+
+
+def compare_budgets(scenario: Document) -> Iterator[str]:
+    """Yield a message for each budget that fails with `EVENT..end`."""
+    event = scenario["events"][0]
+    pairs = [
+        _retime(entry, f"{entry['name']} {during}", during=during)
+        for entry in scenario["expect"]
+        if entry.keys() & BUDGET_KINDS
+        for during in (f"{event['id']}..end", event["id"])
+    ]
+    results = (
+        simswarm.run(scenario | {"events": [event], "expect": pairs}).expectations if pairs else []
+    )
+    for whole, budget in zip(results[::2], results[1::2], strict=False):
+        if whole.verdict == budget.verdict == "fail":
+            yield ""
+        elif whole.verdict == "fail":
+            yield f"{whole.name} fails ({whole.message}), but {budget.name} gives {budget.message}"

@@ -10,6 +10,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+import simswarm
 from simswarm.docker.api import responses
 from simswarm.docker.api.object_json import node_to_json
 from simswarm.docker.api.service_json import service_spec_to_json, service_to_json, task_to_json
@@ -404,3 +405,41 @@ until: 4s
     folder = StateFolder("docker-test", tmp_path / "live")
     done = run_live(scenario_of(tmp_path, text), folder, LiveOptions("docker"), print)
     assert done.expectations[0].message == "the run ended before Swarm had noticed the loss of w1"
+
+
+@pytest.mark.live
+@pytest.mark.soak
+@pytest.mark.parametrize("swarm", ["docker", "simswarm"])
+def test_failed_releases_and_a_reboot_give_the_simulated_verdicts(machine, tmp_path, swarm):
+    text = """
+begin: converged
+cluster: {managers: 1, workers: 1}
+stack:
+  services:
+    web:
+      image: simswarm-test/absent:1
+      deploy: {endpoint_mode: dnsrr, update_config: {failure_action: rollback, order: start-first}}
+    api:
+      image: simswarm-test/absent:1
+      deploy: {endpoint_mode: dnsrr, update_config: {order: start-first}}
+    db:
+      image: simswarm-test/absent:1
+      deploy: {endpoint_mode: dnsrr, placement: {constraints: [node.role == worker]}}
+images: {"simswarm-test/absent:2": {exit: {after: 1s, code: 1}}}
+events:
+  - {at: 1s, update: {service: web, image: "simswarm-test/absent:2"}}
+  - {at: 1s, docker: service update --reserve-memory 900G api}
+  - {at: 2s, scale: {db: 2}}
+  - {id: reboot, at: 25s, crash: w1, for: 2s}
+expect:
+  - availability: {service: db, max_downtime: 4s, during: reboot}
+  - availability: {service: db, max_downtime: 4s, during: reboot..reboot + 2s}
+until: 55s
+"""
+    scenario = scenario_of(tmp_path, text)
+    folder = StateFolder("docker-test", tmp_path / "live")
+    for run in (simswarm.run(scenario), run_live(scenario, folder, LiveOptions(swarm), print)):
+        assert [result.verdict for result in run.expectations] == ["fail", "undecided"]
+        rolled_back, blocked = (premise.message for premise in run.unmet_premises)
+        assert rolled_back.startswith("the release of web was rolled back")
+        assert blocked.startswith("the release of api is blocked: it waits for api.1")

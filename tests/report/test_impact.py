@@ -132,7 +132,7 @@ def test_a_global_service_stays_desired_on_its_nodes_through_a_start_first_rollb
     update = {"order": "start-first", "failure_action": "rollback"}
     run = run_service(
         {"mode": "global", "update_config": update},
-        {"at": "2s", "update": {"service": "app", "image": "app:2"}},
+        {"at": "2s", "update": {"service": "app", "image": "app:2"}, "may_fail": True},
         images={"app:2": {"start": "fail"}},
         expect=[{"availability": {"service": "app", "min": "100%"}}],
         until="20s",

@@ -87,7 +87,8 @@ def test_a_row_counts_the_accepted_failures_and_a_percentage_refers_to_all_reque
     limit = REQUESTS | {"failed_requests": "1%", "during": "0s..70s"}
     run = simswarm.run(build([CRASH], limit))
     failed = len(list(run.trace.records("request.failed")))
-    expected = f" s and {failed} requests failed (accepted); apart from that, 0 of 70 requests"
+    accepted = f" s and {failed} requests failed then or in the 30 s after (accepted)"
+    expected = f"{accepted}; apart from that, 0 of 70 requests"
     assert expected in run.expectations[0].message
 
 

@@ -27,11 +27,16 @@ ALL_KINDS = [
 ]
 
 
-def check(
+def check(expectation: str, *events: str, **settings: str) -> ExpectationResult:
+    (result,) = play(expectation, *events, **settings).expectations
+    return result
+
+
+def play(
     expectation: str, *events: str, deploy: str = ON_WORKERS, image: str = "", rest: str = ""
-) -> ExpectationResult:
+) -> simswarm.Run:
     """Check an expectation about two replicas. `image` is the behavior of the release `web:2`."""
-    (result,) = simswarm.run(f"""
+    return simswarm.run(f"""
 simswarm: 1
 begin: converged
 cluster: {{managers: 1, workers: 2}}
@@ -41,8 +46,7 @@ images: {{"web:2": {{{image}}}}}
 events: [{", ".join(events)}]
 expect: [{{{expectation}}}]
 {rest}
-""").expectations
-    return result
+""")
 
 
 # ── a recovery ───────────────────────────────────────────────────────────────────────────────
@@ -210,12 +214,31 @@ def test_a_leftover_must_last_until_the_deadline(kind):
 
 
 @pytest.mark.parametrize("kind", RECOVERIES)
-def test_a_leftover_must_outlast_the_first_crash_of_a_release(kind):
+def test_a_leftover_before_the_first_crash_of_a_release_leaves_the_run_undecided(kind):
     deploy = f"{ON_WORKERS}, update_config: {{order: start-first, parallelism: 0}}"
     image = "exit: {after: 40s, code: 1}"
+    run = play(kind % "after: it, within: 5s", RELEASE, deploy=deploy, image=image)
+    assert run.verdict == "undecided"
+    assert run.unmet_premises[0].message == "the release of web crashes: a new task exited with 1"
+
+
+@pytest.mark.parametrize(("crash_at", "verdict"), [("25s", "pass"), ("15s", "fail")])
+def test_only_an_event_after_the_deadline_confirms_a_state_in_a_monitoring_period(
+    crash_at, verdict
+):
+    running = "running: {service: web, image: 'web:2', exactly: 2, after: it, within: 20s}"
+    deploy = f"{ON_WORKERS}, update_config: {{monitor: 1m}}"
     assert (
-        check(kind % "after: it, within: 5s", RELEASE, deploy=deploy, image=image).verdict == "fail"
+        check(running, RELEASE, f"{{at: {crash_at}, crash: w1}}", deploy=deploy).verdict == verdict
     )
+
+
+def test_a_later_event_confirms_a_canary_but_no_state_that_the_update_has_yet_to_end():
+    deploy = f"{ON_WORKERS}, update_config: {{delay: 10m}}"
+    events = RELEASE, "{at: 1m, update: {service: web, image: 'web:3'}}"
+    running = "running: {service: web, image: '%s', at_least: 1, after: it, within: 20s}"
+    assert check(running % "web:2", *events, deploy=deploy).verdict == "pass"
+    assert check(running % "web:1", *events, deploy=deploy).verdict == "fail"
 
 
 def test_a_pass_of_converged_is_undecided_if_the_run_ends_unconverged():

@@ -20,7 +20,7 @@ def test_the_minimum_may_be_a_number_of_tasks(minimum, verdict):
     expect = f"begin: converged\nexpect: [availability: {{service: api, min: {minimum}}}]"
     (result,) = simswarm.run(SCENARIO + expect).expectations
     assert (result.verdict, result.measured) == (verdict, 2)
-    assert result.message == f"2 healthy tasks at 10.0 s (at least {minimum}, margin {2 - minimum})"
+    assert result.message == f"2 serving tasks at 10.0 s (at least {minimum}, margin {2 - minimum})"
 
 
 @pytest.mark.parametrize(
@@ -116,3 +116,23 @@ def test_a_node_that_is_paused_or_unknown_is_still_eligible(event, share):
     counts = [record.desired for record in run.trace if record.kind == "service.desired"]
     assert run.expectations[0].measured == share
     assert counts == [5]
+
+
+@pytest.mark.parametrize(
+    ("image", "verdict", "found"),
+    [
+        ("{listen: 45s}", "fail", "0 serving tasks"),
+        ("{command: [sleep, infinity]}", "pass", "2 healthy tasks"),
+    ],
+)
+def test_containers_count_once_they_listen_unless_the_service_never_does(image, verdict, found):
+    (result,) = simswarm.run(f"""
+simswarm: 1
+cluster: {{managers: 1, workers: 1}}
+stack: {{services: {{api: {{image: "api:1", deploy: {{replicas: 2}}}}}}}}
+images: {{"api:1": {image}}}
+expect: [availability: {{service: api, min: 2, during: 10s..end}}]
+until: 1m
+""").expectations
+    assert result.verdict == verdict
+    assert result.message.startswith(found)

@@ -108,7 +108,7 @@ def test_a_later_window_knows_who_wrote_the_data_before_the_previous_occurrence(
     kept = "data_kept: {service: web, during: tick..tick + 8s}"
     results = [judge(WEB, events.replace("NODE", node), kept, "40s") for node in ("w1", "w2")]
     (failure,) = [result for result in results if result.verdict == "fail"]
-    assert failure.message.startswith("occurrence 2 ")
+    assert failure.message.endswith("2 of 3 occurrences failed")  # The task is missing in both.
 
 
 @pytest.mark.parametrize("may_fail", ["", ", may_fail: true"])

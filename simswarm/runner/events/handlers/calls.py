@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from simswarm.docker.addresses import NodeAddresses, parse_endpoint
+from simswarm.docker.addresses import parse_endpoint
 from simswarm.runner.events.client import FOREVER, RESPONSE_TIMEOUT
 from simswarm.runner.events.handler_interface import (
     AppliedAction,
@@ -16,6 +16,7 @@ from simswarm.runner.events.handler_interface import (
     Occurrence,
     PreparedAction,
 )
+from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import actions
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace.scenario import CallEnded
@@ -24,18 +25,15 @@ from simswarm.swarm.pki.tokens import without_secrets
 from simswarm.swarm.wire.control import CallFailed, Result
 from simswarm.swarm.wire.events import FollowEvents
 from simswarm.swarm.wire.logs import SubscribeLogs
-from simswarm.worlds.sim.calls import OnReply
 from simswarm.worlds.world import World
 
 
 class CallHandler:
     """Sends the recorded control API requests (`call` events) of a run."""
 
-    def __init__(
-        self, world: World, addresses: NodeAddresses, adapt: Callable[[Value], Value]
-    ) -> None:
+    def __init__(self, world: World, view: ClusterView, adapt: Callable[[Value], Value]) -> None:
         self._world = world
-        self._addresses = addresses
+        self._view = view
         self._adapt = adapt
         self._open: dict[str, int] = {}
         """Call ids by event id."""
@@ -52,7 +50,7 @@ class CallHandler:
     def _apply(self, occurrence: Occurrence, action: actions.Call) -> AppliedAction:
         """Change a node's address, cancel an earlier request, or send the event's request."""
         if action.advertise is not None:
-            self._addresses.advertise(action.node, parse_endpoint(action.advertise))
+            self._view.addresses.advertise(action.node, parse_endpoint(action.advertise))
         elif action.request is None:
             self._world.cancel_call(self._open.pop(action.cancel or "", 0))
         else:
@@ -62,26 +60,28 @@ class CallHandler:
     def _send(self, occurrence: Occurrence, action: actions.Call, request: Value) -> None:
         id = occurrence.event.id
         timeout = FOREVER if _is_streaming_call(action) else RESPONSE_TIMEOUT
-        on_reply = partial(self._on_reply, occurrence.respond, id, action, self._world.t)
+        on_reply = partial(self._on_reply, occurrence, action, request, self._world.t)
         call = self._world.call(action.node, self._adapt(request), on_reply, timeout)
         if id is not None:
             self._open[id] = call
 
     def _on_reply(
         self,
-        listener: OnReply,
-        id: str | None,
+        occurrence: Occurrence,
         action: actions.Call,
+        request: Value,
         sent: Instant,
         result: Result | None,
     ) -> None:
+        event = occurrence.event
+        self._view.event_log.record_response(occurrence.number, event, sent, request, result)
         error = without_secrets(result.message) if isinstance(result, CallFailed) else None
         if error or not _is_streaming_call(action):
             self._world.observe(
                 action.node,
                 CallEnded(
                     client="api",
-                    event=id,
+                    event=event.id,
                     method=action.text,
                     target=action.node,
                     result="",
@@ -89,7 +89,7 @@ class CallHandler:
                     duration=(self._world.t - sent) / 1e9,
                 ),
             )
-        listener(result)
+        occurrence.respond(result)
 
 
 def _is_streaming_call(action: actions.Call) -> bool:
