@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.bundles import open_bundle
+from simswarm.cli.bundles import open_bundle, warn_if_not_repeatable
 from simswarm.cli.exits import OK, InvalidUsage, handle_errors
+from simswarm.cli.repetition import repeat_run
 from simswarm.cli.state import print_json, print_status, put, state
 from simswarm.cli.strategy import STRATEGY, load_bundle_scenario
 from simswarm.files.userfiles import check_writable, open_file, protecting_inputs
@@ -66,7 +67,10 @@ def shrink(
         _refuse_overwriting_user_file(out, opened)
     # Bundles of different scenarios may have the same name, as those of two sweeps do.
     path = out or SHRUNK / f"{opened.path.stem}-{compute_short_id({'scenario': opened.lock})}.yaml"
+    warn_if_not_repeatable(opened)
     scenario = load_bundle_scenario(opened, strategy)
+    if scenario.cluster.strategy.is_custom and "live" not in opened.result:
+        repeat_run(opened, scenario)  # It warns if the function has been edited.
     shrink_run = _shrink_swarm_run if scenario.hunt is None else _shrink_raft_run
     try:
         with track_shrinking_progress(path) as save:

@@ -150,8 +150,8 @@ class Playground:
         self.phases = PhaseHistory(self.session.runner.simulation)
         self.files = files or _create_native_files()
         self.history: deque[FinishedCommand] = deque(maxlen=HISTORY_LIMIT)
-        self.differs_from_recording = False
-        """True if the initial scenario has an `x-digest` that its replay didn't reach."""
+        self.replay_warnings: list[str] = []
+        """What differs, if the initial scenario has an `x-digest` that its replay didn't reach."""
         self.generation = 0
         """The number of times that the session has been replaced."""
         self.replaced_at: Instant = 0
@@ -175,8 +175,10 @@ class Playground:
     async def __aenter__(self) -> Self:
         self._owner = asyncio.current_task()
         await self._replay(self.session, self._start_time)
-        recorded = self.session.runner.scenario.x_digest
-        self.differs_from_recording = recorded not in (None, self.session.world.digest)
+        runner = self.session.runner
+        if runner.scenario.x_digest not in (None, self.session.world.digest):
+            failures = (f"warning: {premise}" for premise in runner.results.find_unmet_premises())
+            self.replay_warnings = [DIFFERENT_RUN_WARNING, *failures]
         self._release_ports()
         self._start_clock()
         return self

@@ -33,8 +33,10 @@ def load_saved_scenario(bundle: Bundle, settings: Settings, seed: int | None) ->
     Raises:
         ScenarioErrors: The scenario or a setting is invalid.
     """
+    scenario = bundle.load_scenario()  # Only a valid scenario is known to have the right shape.
     lock = _restore_random_targets(bundle)
-    scenario = load_locked(lock)
+    if lock != bundle.lock:
+        scenario = load_locked(lock)
     original = _find_scenario_before_draw(scenario)
     if original is not None and (settings or seed not in (None, scenario.seed)):
         scenario = _draw_faults_again(scenario, original, settings, seed)
@@ -49,7 +51,6 @@ def _restore_random_targets(bundle: Bundle) -> str:
     written = bundle.meta.get("random_events")
     if not written:
         return bundle.lock
-    load_locked(bundle.lock)  # Only a valid scenario is known to have the right shape.
     data = Document(bundle.lock, LOCKED).data
     events = enumerate(data.get("events", ()))
     return format_scenario_data(

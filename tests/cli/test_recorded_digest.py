@@ -57,9 +57,9 @@ def test_view_says_that_it_shows_another_run(file, capsys):
     assert "not the recorded run" in capsys.readouterr().err
 
 
-def test_another_model_version_is_reported(file, capsys):
+def test_the_digest_of_another_model_version_is_not_compared(file, capsys):
     file.write_text(WRONG + "x-model-version: 0\n")
-    assert run(["run", "t.yaml"]) == 5
+    assert run(["run", "t.yaml"]) == 0
     assert "recorded by model version 0" in capsys.readouterr().out
 
 

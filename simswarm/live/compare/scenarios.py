@@ -45,7 +45,7 @@ def compare_scenarios(
     Random targets are first resolved to the nodes that the saved run chose. If
     `has_measured_loss` is True, the scenario's packet loss is the one that the real runs measured.
     """
-    executed = load_locked(bundle.lock)
+    executed = bundle.load_scenario()
     live = bundle.result.get("live", {})
     executed = expand(executed, executed.seed)
     # Locking gives both sides the same spelling, and the same fingerprints in place of secrets.

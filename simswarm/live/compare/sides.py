@@ -13,7 +13,6 @@ from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.run import Run
 from simswarm.runner.support import require_supported_scenario
 from simswarm.scenario.grammar.durations import Fixed
-from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.json_types import JsonObject
@@ -28,7 +27,7 @@ def read_bundle_history(bundle: Bundle) -> History:
     """
     if problem := bundle.integrity_problem:
         raise ScenarioError(f"{bundle.path} can't be used as evidence: {problem}; repeat the run")
-    scenario = load_locked(bundle.lock)
+    scenario = bundle.load_scenario()
     require_supported_scenario(scenario)
     try:
         end = float(bundle.result["simulated_seconds"])

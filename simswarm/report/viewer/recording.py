@@ -26,6 +26,8 @@ class Recording:
     result: Mapping[str, Any]
     records: Sequence[TraceRecord]
     command: str = ""
+    other_release: str = ""
+    """The release that has judged the run, unless it is this one."""
 
     @property
     def end(self) -> Instant:
@@ -58,11 +60,14 @@ class Recording:
                 list_flow_names(scenario.traffic), result.get("traffic", ()), strict=False
             )
         ]
+        summary = self._summarize_verdict(checks)
+        if self.other_release:
+            summary += f"; judged by {self.other_release}"
         return Heading(
             scenario.name,
             title=scenario.title,
             verdict=result.get("verdict") or "",
-            summary=self._summarize_verdict(checks),
+            summary=summary,
             hints=[remark["message"] for remark in remarks if remark["effect"] == "hint"],
             command=self.command,
             not_modelled=model.get("not_modelled", ()),

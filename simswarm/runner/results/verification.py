@@ -7,12 +7,14 @@ the stored digest.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import zip_longest
 
 from simswarm.runner.results.bundle import META, RESULT, TRACE, VIEWS, Bundle
 from simswarm.runner.results.changes import ChangedValue, find_changes
 from simswarm.runner.results.run import Run
+from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.swarm.base.trace.scenario import DesiredCountChanged, ExpectationDecided
 
 _NOT_REPEATABLE = (
     "bundle",
@@ -50,6 +52,28 @@ def verify_bundle(bundle: Bundle, replay: Run) -> list[str]:
             f"{part}: {change.describe('the bundle', 'the replay')}" for change in found
         ]
     return differences + [f"{part}: changed after the run" for part in bundle.edited_parts]
+
+
+def has_stored_trace(bundle: Bundle, repetition: Run) -> bool:
+    """Return True if a repeated run has the bundle's trace, and so may stand in for the saved run.
+
+    Another release may judge the same run differently, and end it at another time. Its judgements
+    and its last instant therefore don't count.
+    """
+    if repetition.result["trace_digest"] == bundle.result.get("trace_digest"):
+        return True
+    if bundle.release.is_current:
+        return False
+    end = bundle.result.get("simulated_seconds", 0)
+    traces = (_select_facts(records, end) for records in (bundle.trace(), repetition._records))
+    return all(stored == repeated for stored, repeated in zip_longest(*traces))
+
+
+def _select_facts(records: Iterable[TraceRecord], end: float) -> Iterator[TraceRecord]:
+    for record in records:
+        is_judgement = isinstance(record, ExpectationDecided | DesiredCountChanged)
+        if record.t < end and not (is_judgement or record.is_full_only):
+            yield record
 
 
 def _compare_traces(bundle: Bundle, replay: Run) -> Iterator[str]:

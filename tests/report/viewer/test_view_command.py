@@ -92,7 +92,7 @@ def test_a_bundle_without_messages_is_run_again_if_that_gives_the_same_run(capsy
     _, data = view("tiny.swrun --raft --between 2s..4s")
     assert {int(step["t"]) for step in data["steps"]} == {2, 3}
     assert [state["role"] for state in data["initial"]] == ["leader", "follower"]
-    done.result["digest"] = "sha256:0"
+    done.result["trace_digest"] = "sha256:0"
     done.save("tiny.swrun")
     assert run(["view", "tiny.swrun", "--raft"]) == 2
     assert "runs differently in this version" in capsys.readouterr().err

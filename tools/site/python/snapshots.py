@@ -76,7 +76,7 @@ async def restore_snapshot(json: str, files: MemoryFiles, lessons: Sequence[Less
         console = workspace.find_console(node)
         for entry in entries:
             console.transcript.append(entry.kind, entry.text, entry.label)
-        console.notify(_DIFFERENT if playground.differs_from_recording else _RELOADED)
+        console.notify(_DIFFERENT if playground.replay_warnings else _RELOADED)
     if snapshot.lesson is not None:
         name, bookmark = snapshot.lesson
         lessons_by_name = {lesson.name: lesson for lesson in lessons}

@@ -1,0 +1,137 @@
+"""What an earlier release has stored opens whole, and shows the facts that it showed then."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import zipfile
+from pathlib import Path
+
+import pytest
+
+import simswarm
+from simswarm.runner.results import bundle
+from simswarm.scenario.loading.load import check
+from tests.paths import ROOT
+from tests.stored_files import (
+    RELEASES,
+    call,
+    observe_bundle,
+    observe_files,
+    read_json,
+    read_page,
+    select_verdicts,
+)
+
+VERSIONS = re.findall(r"^## (\d\S+) \(\d", (ROOT / "CHANGELOG.md").read_text("utf-8"), re.MULTILINE)
+every_release = pytest.mark.parametrize("version", VERSIONS)
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def facts(version, tmp_path, monkeypatch):
+    """Work in a copy of a release's files, and return its facts."""
+    monkeypatch.chdir(shutil.copytree(RELEASES / version, tmp_path / version))
+    return json.loads(Path("facts.json").read_text())
+
+
+@every_release
+def test_every_command_shows_the_facts_that_the_release_showed(facts, version):
+    assert json.loads(json.dumps(observe_files())) == facts["commands"]
+    for stored in (path for path in (RELEASES / version).rglob("*") if path.is_file()):
+        assert stored.read_bytes() == stored.relative_to(RELEASES / version).read_bytes()
+
+
+@every_release
+def test_a_replay_shows_the_stored_verdicts(facts, version):
+    for name, verdicts in facts["run"].items():
+        code, out, _ = call(f"replay {name} --format json")
+        assert select_verdicts(json.loads(out)) == verdicts
+        assert code == {"pass": 0, "fail": 1, "undecided": 3}[verdicts[0]]
+        assert call(f"replay {name}")[1].splitlines()[-1].split()[0] == verdicts[0].upper()
+
+
+@every_release
+def test_every_stored_scenario_runs_again(facts):
+    for name in facts["run"]:
+        assert json.loads(call(f"run {name} --format json")[1])["verdict"]
+
+
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
+def test_an_unchanged_run_is_repeated_but_keeps_its_own_verdicts(facts, version):
+    assert json.loads(call("run rollback.swrun --format json")[1])["verdict"] == "undecided"
+    verdicts, data = read_page("rollback.swrun --raft --between 5s..30s")
+    assert verdicts == facts["commands"]["rollback.swrun"]["verdicts"]
+    assert verdicts[0] == "pass"
+    assert data["steps"]
+    assert f"judged by simswarm {version}" in Path("page.html").read_text("utf-8")
+    assert read_json("explain rollback.swrun task web.1 --at 1s")["decided"]["nodes"]
+
+
+@pytest.mark.parametrize("version", ["0.1.0"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "view pause.swrun --raft",
+        "replay pause.swrun --to 10s",
+        "explain pause.swrun request 1",
+        "replay live.swrun --to 5s",
+    ],
+)
+def test_no_other_run_stands_in_for_what_was_never_stored(facts, command):
+    code, out, err = call(command)
+    assert (code, out) == (2, "")
+    assert "doesn't store" in err
+
+
+@pytest.mark.parametrize("version", ["0.1.0"])
+@pytest.mark.parametrize(
+    ("step", "name"), [("upgrade_trace", "global"), ("upgrade_lock", "refused")]
+)
+def test_the_facts_are_lost_without_a_migration(facts, monkeypatch, step, name):
+    monkeypatch.setattr(bundle, step, lambda stored, model: stored)
+    with pytest.raises(AssertionError):
+        assert observe_bundle(f"{name}.swrun") == facts["commands"][f"{name}.swrun"]
+
+
+def test_a_users_scenario_is_not_migrated():
+    problems = check(RELEASES / "inputs/refused.yaml")
+    assert {problem.code for problem in problems} >= {"E102", "E105", "E125"}
+
+
+@pytest.mark.parametrize("version", ["0.1.0", "0.2.0", "0.3.0"])
+def test_an_unfinished_sweep_names_the_release_that_can_finish_it(facts, version):
+    Path("sweep/runs.csv").unlink()
+    shutil.copy(RELEASES / "inputs/sweep.yaml", ".")
+    for command in ("sweep sweep.yaml --out sweep", "plot sweep"):
+        code, _, err = call(command)
+        assert code == 2
+        assert f"simswarm {version}" in err
+
+
+@pytest.mark.parametrize("version", ["0.3.0"])
+@pytest.mark.parametrize(
+    ("part", "old", "new"),
+    [
+        ("meta.json", '"format": 1', '"format": 2'),
+        ("scenario.lock.yaml", "simswarm: 1", "simswarm: 2"),
+        ("scenario.lock.yaml", "crash:", "explode:"),
+    ],
+)
+def test_a_file_of_a_newer_release_is_refused_with_its_version(facts, part, old, new):
+    with zipfile.ZipFile("global.swrun") as source, zipfile.ZipFile("new.swrun", "w") as target:
+        parts = {name: source.read(name) for name in source.namelist()}
+        parts["meta.json"] = parts["meta.json"].replace(b'"0.3.0"', b'"9.1.0"')
+        parts[part] = parts[part].replace(old.encode(), new.encode())
+        for name, content in parts.items():
+            target.writestr(name, content)
+    for command in ("view {}", "replay {}", "run {}", "explain {} task web.w1", "shrink {}"):
+        code, _, err = call(command.format("new.swrun"))
+        assert code == 2
+        assert "open it with simswarm 9.1.0" in " ".join(err.split())
+
+
+def test_the_bundle_of_a_built_in_scenario_has_no_path_of_the_installation(tmp_path):
+    with zipfile.ZipFile(simswarm.run("leader-crash").save(tmp_path / "a.swrun")) as archive:
+        assert not any(str(ROOT).encode() in archive.read(name) for name in archive.namelist())
