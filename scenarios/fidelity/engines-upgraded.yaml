@@ -3,7 +3,7 @@
 simswarm: 1
 name: engines-upgraded
 title: Each node is drained, its engine is stopped and started, and it is activated again
-cluster: {managers: 3, workers: 1, engine: "28"}
+cluster: {managers: 3, workers: 1, leader: m1, engine: "28"}
 images:
   lab/web:v1: {pull: 0s, listen: 0s, sigterm: finish}
 events:

@@ -3,7 +3,7 @@
 simswarm: 1
 name: g-rolling-update
 title: A rolling update, stop-first and then start-first
-cluster: {managers: 3, workers: 3, engine: "20.10"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
   lab/web:v2: *web

@@ -3,7 +3,7 @@
 simswarm: 1
 name: i-drain-reactivate
 title: A node is drained and activated again; another one is paused
-cluster: {managers: 3, workers: 3, engine: "20.10"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 2s, p99: 6s}, listen: 0s, stop: 100ms..500ms}
   lab/stubborn:v1: {<<: *web, stop: 60s}  # ignores SIGTERM

@@ -4,6 +4,7 @@ simswarm: 1
 name: k-placement-pref
 title: Tasks spread over zones of different sizes
 cluster:
+  leader: m1
   engine: "20.10"
   managers: 3
   workers: 3

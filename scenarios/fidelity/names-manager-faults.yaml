@@ -4,7 +4,7 @@
 simswarm: 1
 name: names-manager-faults
 title: DNS and requests while all managers restart and the leader crashes
-cluster: {managers: 3, workers: 3, engine: "20.10"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "20.10"}
 images:
   lab/web:v1: {pull: 0s, start: 11s..16s, stop: 100ms..1s, listen: 0s}
 traffic:

@@ -4,7 +4,7 @@
 simswarm: 1
 name: nb-names-update
 title: Five rolling updates of a server that needs 2 s to listen
-cluster: {managers: 3, workers: 3, engine: "20.10"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "20.10"}
 images:
   lab/client:v1: {pull: 0s}
   lab/web:v1: &web {pull: 0s, start: {p50: 700ms, p99: 3s}, stop: 30ms..300ms, listen: 2s}

@@ -4,7 +4,7 @@
 simswarm: 1
 name: nd-names-stop
 title: Containers are stopped and killed on their host
-cluster: {managers: 3, workers: 3, engine: "20.10"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "20.10"}
 images:
   lab/client:v1: {pull: 0s}
   lab/web:v1: &web {pull: 0s, start: {p50: 1s, p99: 4s}, stop: 30ms..300ms, listen: 0s}

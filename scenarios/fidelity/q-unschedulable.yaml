@@ -4,6 +4,7 @@ simswarm: 1
 name: q-unschedulable
 title: Tasks that no node can run
 cluster:
+  leader: m1
   engine: "20.10"
   managers: 3
   workers: 3

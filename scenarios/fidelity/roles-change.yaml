@@ -3,7 +3,7 @@
 simswarm: 1
 name: roles-change
 title: A worker is promoted, a manager demoted, then the leader
-cluster: {managers: 3, workers: 3, engine: "20.10"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}
 events:

@@ -4,7 +4,7 @@
 simswarm: 1
 name: v29-names-managers-restart
 title: DNS and requests while all managers with Engine 29 restart
-cluster: {managers: 3, workers: 3, engine: "29.8", node: {boot: 2s}}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "29.8", node: {boot: 2s}}
 images:
   lab/web:v1: {pull: 0s, start: {p50: 1s, p99: 4s}, listen: 0s, stop: 30ms..300ms}
 traffic:

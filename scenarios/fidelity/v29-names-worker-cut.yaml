@@ -4,7 +4,7 @@
 simswarm: 1
 name: v29-names-worker-cut
 title: DNS and requests while a worker with Engine 29 is partitioned
-cluster: {managers: 3, workers: 3, engine: "29.8"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "29.8"}
 images:
   lab/web:v1: {pull: 0s, start: {p50: 1s, p99: 4s}, listen: 0s, stop: 30ms..300ms}
 traffic:

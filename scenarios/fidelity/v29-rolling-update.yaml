@@ -3,7 +3,7 @@
 simswarm: 1
 name: v29-rolling-update
 title: A rolling update with Engine 29, stop-first and then start-first
-cluster: {managers: 3, workers: 3, engine: "29.8"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "29.8"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 700ms, p99: 3s}, listen: 0s, stop: 30ms..300ms}
   lab/web:v2: *web

@@ -3,7 +3,7 @@
 simswarm: 1
 name: v29-worker-crash
 title: A worker with Engine 29 dies, and comes back
-cluster: {managers: 3, workers: 3, engine: "29.8"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "29.8"}
 images:
   lab/web:v1: {pull: 0s, start: {p50: 1s, p99: 4s}, listen: 0s, stop: 30ms..300ms}
 events:

@@ -3,7 +3,7 @@
 simswarm: 1
 name: worker-cut-off
 title: A worker is partitioned from the swarm, and reconnects
-cluster: {managers: 3, workers: 3, engine: "20.10"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "20.10"}
 images:
   lab/web:v1: &web {pull: 0s, start: {p50: 500ms, p99: 3s}, listen: 0s, stop: 100ms..500ms}
 events:

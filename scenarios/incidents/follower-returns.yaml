@@ -7,7 +7,7 @@
 simswarm: 1
 name: follower-returns
 title: A follower returns from a power loss and deposes the leader
-cluster: {managers: 3, workers: 0, engine: "28", node: {boot: 1s}}
+cluster: {managers: 3, workers: 0, leader: m1, engine: "28", node: {boot: 1s}}
 events:
   - {at: 10s, crash: m2}
   - {id: back, at: 40s, restart: m2}

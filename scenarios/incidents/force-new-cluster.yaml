@@ -6,7 +6,7 @@ simswarm: 1
 name: force-new-cluster
 title: Two of three managers are destroyed, and the survivor forces a new cluster
 seed: 1
-cluster: {managers: 3, workers: 3, engine: "20.10"}
+cluster: {managers: 3, workers: 3, leader: m1, engine: "20.10"}
 stack:
   services:
     web: {image: "web:1", deploy: {replicas: 6, placement: {constraints: [node.role == worker]}}}

@@ -5,7 +5,7 @@
 simswarm: 1
 name: quorum-lost
 title: Quorum is lost when two of three managers fail
-cluster: {managers: 3, workers: 2, engine: "20.10"}
+cluster: {managers: 3, workers: 2, leader: m1, engine: "20.10"}
 stack:
   services:
     web: {image: "web:1", deploy: {replicas: 4, placement: {constraints: [node.role == worker]}}}

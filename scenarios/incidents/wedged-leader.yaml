@@ -8,7 +8,7 @@ simswarm: 1
 name: wedged-leader
 title: The leader sends heartbeats, but can't replicate its writes
 seed: 1
-cluster: {managers: 5, workers: 2, engine: "20.10"}
+cluster: {managers: 5, workers: 2, leader: m1, engine: "20.10"}
 stack:
   services:
     web: {image: "web:1", deploy: {replicas: 2, placement: {constraints: [node.role == worker]}}}

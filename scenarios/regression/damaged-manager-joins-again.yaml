@@ -1,7 +1,7 @@
 simswarm: 1
 name: damaged-manager-joins-again
 title: A manager with a damaged log is demoted, leaves, is removed, and joins again
-cluster: {managers: 3, workers: 0}
+cluster: {managers: 3, workers: 0, leader: m1}
 stack: {services: {web: {image: "web:1", deploy: {mode: global}}}}
 events:
   - {at: 5s, disk: {target: m3, corrupt: 50%}}

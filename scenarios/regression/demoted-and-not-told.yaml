@@ -1,7 +1,7 @@
 simswarm: 1
 name: demoted-and-not-told
 title: Two managers are demoted, and the last one freezes before they are notified; they must not rejoin the Raft group
-cluster: {managers: 3, workers: 2}
+cluster: {managers: 3, workers: 2, leader: m1}
 events:
   - {at: 300ms, demote: m3}
   - {at: 470ms, demote: leader}

@@ -2,7 +2,7 @@ simswarm: 1
 name: old-way-to-an-agent
 title: A worker reconnects through another manager, and a message sent through the first manager arrives last
 seed: 225
-cluster: {managers: 3, workers: 2}
+cluster: {managers: 3, workers: 2, leader: m1}
 events:
   - {at: 10s, partition: [[m2, m3]]}
   - {at: 30s, heal: all}

@@ -2,7 +2,7 @@ simswarm: 1
 name: overtaken-registration
 title: An agent's older session request arrives last, and the agent still receives its tasks
 seed: 141
-cluster: {managers: 3, workers: 2}
+cluster: {managers: 3, workers: 2, leader: m1}
 events:
   - {at: 1us, drain: m1}
   - {at: 2us, drain: m3}

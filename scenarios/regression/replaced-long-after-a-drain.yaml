@@ -14,6 +14,7 @@ stack:
   configs: {tuning: {file: tuning}}
   x-simswarm: {files: {config: {tuning: {base64: eA==}}}}
 cluster:
+  leader: m1
   node: {boot: 0s}
   nodes:
     w1: {labels: {disk: ssd}, cpus: "4"}

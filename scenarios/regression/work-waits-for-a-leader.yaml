@@ -2,7 +2,7 @@ simswarm: 1
 name: work-waits-for-a-leader
 title: Schedulable tasks that stay pending during a leader failover are not reported as stuck
 seed: 3132
-cluster: {managers: 3, workers: 2}
+cluster: {managers: 3, workers: 2, leader: m1}
 # The commands are meant to be in progress when m2 crashes, so their clients get no response.
 events:
   - {at: 1us, partition: [[m1]]}

@@ -3,7 +3,7 @@ name: noisy-network
 title: The swarm stays stable on a lossy network
 question: Does a swarm stay stable when every link loses and delays messages for three minutes?
 stack: ./docker-stack.yml
-cluster: {managers: 5, workers: 10, nodes: {w1: {labels: {disk: ssd}}}}
+cluster: {managers: 5, workers: 10, leader: m1, nodes: {w1: {labels: {disk: ssd}}}}
 events:
   - {id: noise, at: 30s, link: {from: managers, to: all, loss: 5%, latency: 80ms, jitter: 60ms, reorder: 1%}, for: 3m}
   - {id: deaf, at: 60s, link: {from: m2, to: leader, loss: 100%, oneway: true}, for: 20s}

@@ -20,7 +20,14 @@ from simswarm.cli.exits import (
     interrupt_on_sigterm,
     print_failure,
 )
-from simswarm.cli.options import EXECUTOR, JOBS, SCHEDULER, format_options, format_variable_options
+from simswarm.cli.options import (
+    EXECUTOR,
+    JOBS,
+    SCHEDULER,
+    format_options,
+    format_variable_options,
+    parse_stack_argument,
+)
 from simswarm.cli.outputs import identify_file, save_with_fallback
 from simswarm.cli.progress import show_run_progress, show_spinner
 from simswarm.cli.show import print_file_warnings
@@ -50,7 +57,6 @@ if TYPE_CHECKING:
 
     from simswarm.audits.inputs.audit_input import AuditInput
     from simswarm.audits.inputs.options import InputOptions
-    from simswarm.audits.inputs.stack_selection import StackArgument
     from simswarm.audits.report import Entry, Report, Threshold
     from simswarm.cli.audit_fixes import OverrideFile
 
@@ -195,7 +201,7 @@ def audit(
 
     start_time = time.monotonic()
     nodes = dict[str, str]()
-    arguments = [_parse_stack_argument(text) for text in stacks or ()]
+    arguments = [parse_stack_argument(text) for text in stacks or ()]
     if from_swarm:
         _refuse_second_cluster(on, node_count)
     if not arguments and (fix is not None or not from_swarm):
@@ -211,7 +217,7 @@ def audit(
         variables=variables,
         allow_outside_files=allow_outside_files,
     )
-    older = [_parse_stack_argument(text) for text in against] if against else None
+    older = [parse_stack_argument(text) for text in against] if against else None
     audit_input, old, files = read_versions(arguments, older, options)
     _warn_of_unused_env(env, audit_input, old)
     if inspect_images:
@@ -295,26 +301,6 @@ def _format_verdict_options(against: list[str] | None, threshold: Threshold) -> 
     return format_options(
         {"--against": against, "--fail-on": fail_on, "--strict": threshold.is_strict}
     )
-
-
-def _parse_stack_argument(text: str) -> StackArgument:
-    """Parse `[NAME=]FILE[,FILE...]`."""
-    from simswarm.audits.inputs.stack_selection import (
-        STACK_NAME,
-        StackArgument,
-        split_file_list,
-    )
-    from simswarm.scenario.shipped import find_scenario
-
-    if not text:  # such as an unset shell variable, which must not mean the current directory
-        raise InvalidUsage("expected a stack file, but an argument is empty")
-    if os.path.exists(path := find_scenario(text)):
-        return StackArgument((path,))
-    name, _, files = text.partition("=")
-    if not (files and STACK_NAME.fullmatch(name)) or os.path.exists(text.partition(",")[0]):
-        name = ""
-        files = text
-    return StackArgument(split_file_list(files), name)
 
 
 def _warn_of_unused_env(env: Sequence[str] | None, new: AuditInput, old: AuditInput | None) -> None:

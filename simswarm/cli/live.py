@@ -213,7 +213,7 @@ def up(
         scenario = Scenario(simswarm=1, name="up", cluster=cluster)
         world = start_swarm(folder, scenario, build_live_options(swarm, engine, on), print_status)
         try:
-            took = form_swarm(world, cluster)
+            took = form_swarm(world, cluster, scenario.seed)
             _print_nodes(world, took, _format_swarm_selector(name, dir))
         finally:
             world.close()

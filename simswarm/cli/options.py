@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -12,6 +13,9 @@ from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.variables import build_variable_overrides, redact_secret_options
 from simswarm.files.userfiles import check_outputs
 from simswarm.quoting import format_path
+
+if TYPE_CHECKING:
+    from simswarm.audits.inputs.stack_selection import StackArgument
 
 FILE = Annotated[
     str, typer.Argument(metavar="FILE", help="A scenario file, or the name of a built-in scenario.")
@@ -171,3 +175,23 @@ def format_options(values: Mapping[str, object]) -> list[str]:
             for item in value if isinstance(value, list) else [value]:
                 words += [option, format_path(item) if isinstance(item, Path) else str(item)]
     return words
+
+
+def parse_stack_argument(text: str) -> StackArgument:
+    """Parse `[NAME=]FILE[,FILE...]`."""
+    from simswarm.audits.inputs.stack_selection import (
+        STACK_NAME,
+        StackArgument,
+        split_file_list,
+    )
+    from simswarm.scenario.shipped import find_scenario
+
+    if not text:  # such as an unset shell variable, which must not mean the current directory
+        raise InvalidUsage("expected a stack file, but an argument is empty")
+    if os.path.exists(path := find_scenario(text)):
+        return StackArgument((path,))
+    name, _, files = text.partition("=")
+    if not (files and STACK_NAME.fullmatch(name)) or os.path.exists(text.partition(",")[0]):
+        name = ""
+        files = text
+    return StackArgument(split_file_list(files), name)

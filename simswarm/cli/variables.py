@@ -40,20 +40,21 @@ def build_variable_overrides(
     assignments: Sequence[str] | None, files: Sequence[Path] | None
 ) -> dict[str, Any]:
     """Return the variables of `--env` and `--env-file` as scenario overrides, keyed by path."""
-    from simswarm.scenario.model.environment import EnvFileSyntaxError, parse_env_file
+    from simswarm.scenario.text.env_files import EnvFileSyntaxError, FileValue, parse_env_file
     from simswarm.scenario.text.files import UnreadableFileError, read_text_file
     from simswarm.scenario.text.settings import FlagValue
 
-    # an error message may quote a flag's text, so that is the name and never the value
-    values: dict[str, FlagValue] = {}
+    lines = []
     for file in files or ():
         try:
-            for name, value in parse_env_file(read_text_file(file)).items():
-                values[name] = FlagValue(value, "--env", name, str(file))
+            lines += [(file, line) for line in parse_env_file(read_text_file(file))]
         except UnreadableFileError as error:
             raise InvalidUsage(f"--env-file: {error.reason}") from None
         except EnvFileSyntaxError as error:
             raise InvalidUsage(f"--env-file {file}: {error}") from None
+    in_file = FileValue(tuple(line for _, line in lines))
+    # an error message may quote a flag's text, so that is the name and never the value
+    values = {name: FlagValue(in_file, "--env", name, str(file)) for file, (name, _) in lines}
     for word in assignments or ():
         name, equals, value = word.partition("=")
         if _NAME.fullmatch(name) is None:

@@ -1,4 +1,4 @@
-"""Forms the swarm before a scenario starts: all nodes join, and manager m1 becomes the leader.
+"""Forms the swarm before a scenario starts: all nodes join the first leader, such as m1.
 
     boot all ──> m1: swarm init ──tokens──> m2, m3 …: swarm join, one by one ──> the workers
              ──> all nodes are ready ──> the operator configures them ──> t = 0: scenario's network
@@ -18,9 +18,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import IPv4Network
 
+from simswarm.docker.compose.stacks import add_stack_label
 from simswarm.runner.state.committed import CommittedState
+from simswarm.scenario.loading.externals import list_declared_resources
 from simswarm.scenario.model import Cluster, Machine, Scenario
-from simswarm.scenario.model.cluster import ExistingResources, LongTimers
+from simswarm.scenario.model.cluster import LongTimers
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.swarm.base.trace.nodes import VolumeExisted
@@ -187,9 +189,20 @@ def allocate_existing_subnets(scenario: Scenario) -> Iterator[str]:
                 yield str(free)
 
 
-def _build_network_spec(name: str, subnet: str) -> NetworkSpec:
-    plan = IpamConfig(subnets=(Subnet(subnet),)) if subnet else None
-    return NetworkSpec(name, addresses=plan, attachable=True)
+def _build_existing_networks(scenario: Scenario) -> Iterator[NetworkSpec]:
+    """Yield the networks of `cluster.existing`. One that a named stack declares belongs to it."""
+    owners = {
+        name: stack.get_deploy_arguments()[1]
+        for stack in scenario.stack
+        for kind, name in list_declared_resources(stack, None)
+        if kind == "network"
+    }
+    subnets = allocate_existing_subnets(scenario)
+    for name in dict.fromkeys(scenario.cluster.existing.networks):
+        if name not in [network.name for network in (INGRESS, *PREDEFINED)]:
+            plan = IpamConfig(subnets=(Subnet(subnet),)) if (subnet := next(subnets, "")) else None
+            labels = add_stack_label(owners.get(name), ())
+            yield NetworkSpec(name, labels=labels, addresses=plan, attachable=True)
 
 
 class SwarmBootstrap:
@@ -199,17 +212,19 @@ class SwarmBootstrap:
         self,
         world: World,
         cluster: Cluster,
+        first: str,
         committed: CommittedState,
         on_wait: Callable[[], None] | None = None,
     ) -> None:
-        """Prepare the formation. `on_wait` is called periodically while the swarm forms."""
+        """Prepare the formation by the manager `first`. `on_wait` is called periodically."""
         self._on_wait = on_wait
         self._world = world
         self._end = world.now + TIMEOUT
         self._committed = committed
         self._formed = cluster.formed
-        self._managers = cluster.manager_names
-        self.first = self._managers[0]
+        self.first = first
+        position = cluster.manager_names.index(self.first)
+        self._managers = cluster.manager_names[position:] + cluster.manager_names[:position]
         self._labels = {machine.name: machine.labels for machine in cluster.machines}
         self._availability: Mapping[str, Availability] = {}
         self._pending: dict[str, None] = {}
@@ -245,18 +260,16 @@ class SwarmBootstrap:
             self._start_updating_nodes()
             self._wait_until(self._are_all_nodes_configured, "labels or availability are not set")
 
-    def create(self, existing: ExistingResources, subnets: Iterator[str]) -> None:
+    def create(self, scenario: Scenario) -> None:
         """Create the networks, secrets, configs and volumes that stacks expect to exist.
-
-        The networks get `subnets`; if there are too few, the swarm chooses.
 
         Raises:
             FormationFailed: the swarm refuses it, such as an invalid name.
         """
+        existing = scenario.cluster.existing
         requests: list[tuple[str, Value]] = [
-            (f"network create {name}", CreateNetwork(_build_network_spec(name, next(subnets, ""))))
-            for name in dict.fromkeys(existing.networks)
-            if name not in [network.name for network in (INGRESS, *PREDEFINED)]
+            (f"network create {spec.name}", CreateNetwork(spec))
+            for spec in _build_existing_networks(scenario)
         ]
         for kind in KINDS:
             for name in dict.fromkeys(getattr(existing, f"{kind}s")):

@@ -10,14 +10,17 @@ from simswarm.docker.client.deploy import deploy
 from simswarm.runner.events.client import ClientRequest
 from simswarm.runner.events.images import build_digest_lookup
 from simswarm.runner.simulation import Simulation
-from simswarm.runner.state.events import build_unprefixed_deployment
+from simswarm.runner.state.events import build_stack_deployment
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.values import replace
 
 REFUSALS = ("code = InvalidArgument", "code = Unimplemented")
 """The deployment errors that are permanent, and therefore not retried."""
 NOT_FOUND = ("not found", "could not be found")
 """Errors of a deploy that refers to a missing external network, secret or config."""
+TAKEN = ("already exists", "name conflicts")
+"""Errors of a deploy that creates an object which belongs to another stack."""
 
 
 class InitialStacks:
@@ -40,17 +43,18 @@ class InitialStacks:
         ]
         request = None
         for stack in reversed(stacks):  # Each request refers to the one that follows it.
-            is_copy = stack.config.is_copy(None)  # Its images are pinned already, or must not be.
+            config, name = stack.get_deploy_arguments()
+            is_copy = config.is_copy(name)  # Its images are pinned already, or must not be.
             registry = None if is_copy else build_digest_lookup(self._simulation.world, scenario)
-            name = stack.name if len(stacks) > 1 else ""
+            has_others = len(stacks) > 1
             request = ClientRequest(
-                f"stack deploy {name}".rstrip(),
-                partial(deploy, stack.config, registry=registry),
+                f"stack deploy {name or (stack.name if has_others else '')}".rstrip(),
+                partial(deploy, config, name, registry=registry),
                 retry=SECOND,
                 fatal=REFUSALS,
                 # Beside other stacks, a refused one is a failed expectation, not a wrong scenario.
-                on_done=None if name else self._on_only_stack_done,
-                deploys=build_unprefixed_deployment(name, stack.config),
+                on_done=None if has_others else self._on_only_stack_done,
+                deploys=replace(build_stack_deployment(name, config), is_awaited=has_others),
                 following=request,
             )
         if request is not None:
@@ -75,7 +79,7 @@ class InitialStacks:
             if deployment.is_stack
             and deployment.services in own
             and not self._all_services_exist(deployment.services)
-            if any(words in error for words in (*REFUSALS, *NOT_FOUND))
+            if any(words in error for words in (*REFUSALS, *NOT_FOUND, *TAKEN))
         ]
 
     def _all_services_exist(self, services: Sequence[str]) -> bool:

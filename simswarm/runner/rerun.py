@@ -1,8 +1,8 @@
 """Loads the locked scenario of a saved run, in order to run it with another seed or other settings.
 
-A locked scenario names the nodes that its random targets drew, and lists the faults that its
-nemesis drew. Both depend on the seed and on the cluster, so they are drawn again, as in a run of
-the original file.
+A locked scenario names its first leader and the nodes that its random targets drew, and lists the
+faults that its nemesis drew. These depend on the seed and on the cluster, so they are drawn again,
+as in a run of the original file.
 """
 
 from __future__ import annotations
@@ -33,10 +33,9 @@ def load_saved_scenario(bundle: Bundle, settings: Settings, seed: int | None) ->
     Raises:
         ScenarioErrors: The scenario or a setting is invalid.
     """
-    scenario = bundle.load_scenario()  # Only a valid scenario is known to have the right shape.
-    lock = _restore_random_targets(bundle)
-    if lock != bundle.lock:
-        scenario = load_locked(lock)
+    bundle.load_scenario()  # Only a valid scenario is known to have the right shape.
+    lock = _restore_random_choices(bundle)
+    scenario = load_locked(lock)
     original = _find_scenario_before_draw(scenario)
     if original is not None and (settings or seed not in (None, scenario.seed)):
         scenario = _draw_faults_again(scenario, original, settings, seed)
@@ -46,12 +45,12 @@ def load_saved_scenario(bundle: Bundle, settings: Settings, seed: int | None) ->
     return scenario.with_origin(replace(scenario.origin, file=""))
 
 
-def _restore_random_targets(bundle: Bundle) -> str:
-    """Return a bundle's locked scenario with its random targets as they were written."""
-    written = bundle.meta.get("random_events")
-    if not written:
-        return bundle.lock
+def _restore_random_choices(bundle: Bundle) -> str:
+    """Return a bundle's locked scenario with its random targets and its leader as written."""
+    written = bundle.meta.get("random_events", {})
     data = Document(bundle.lock, LOCKED).data
+    if bundle.meta.get("seeded_leader"):
+        data.get("cluster", {}).pop("leader", None)
     events = enumerate(data.get("events", ()))
     return format_scenario_data(
         data | {"events": [written.get(str(index), event) for index, event in events]}

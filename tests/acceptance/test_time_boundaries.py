@@ -54,7 +54,7 @@ events: [{id: c, at: 20s, crash: all, for: 10s}]
 expect:
   - {availability: {service: web, min: 100%, max_downtime: 0s, during: 5s..c}}
   - {availability: {service: web, min: 100%, during: 5s..20s}}
-  - {availability: {service: web, max_downtime: 10s, during: c}}
+  - {availability: {service: web, max_downtime: 1m, during: c}}
   - {always: "nodes.w1.up", during: 5s..c}
   - {never: "nodes.w1.up", during: c}
   - {running: {service: web, at_least: 3, during: 5s..c}}

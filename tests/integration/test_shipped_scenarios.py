@@ -80,7 +80,11 @@ def assert_table_plot_viewer_and_availability_agree(name, run):
         service: count_fewest_healthy(run, service, start) for service, start in starts.items()
     }
     if name in RUN_WITH_AVAILABILITY:
-        assert measure_availability(name, run, starts) == available
+        serving = {
+            service: count_fewest_healthy(run, service, start, "serving")
+            for service, start in starts.items()
+        }
+        assert measure_availability(name, run, starts) == serving
 
     for service, impact in impacts.items():
         start = starts[service]
@@ -95,12 +99,12 @@ def assert_table_plot_viewer_and_availability_agree(name, run):
             assert f"  {impact['lowest']} of " in line
 
 
-def count_fewest_healthy(run, service, start):
-    """Return the minimum, from `start` on, of the count that `availability` reads."""
+def count_fewest_healthy(run, service, start, state="healthy"):
+    """Return the minimum, from `start` on, of a service's healthy or serving containers."""
     truth, counts = GroundTruth(), {start: 0}
     for record in run.trace:
         truth.on_record(record)
-        counts[max(record.t_ns, start)] = truth.healthy.get(service, 0)
+        counts[max(record.t_ns, start)] = getattr(truth, state).get(service, 0)
     return min(counts.values())
 
 

@@ -30,6 +30,9 @@ from simswarm.live.options import LiveOptions
 from simswarm.live.session import run_live
 from simswarm.live.supervisor.following import LONGEST_SILENCE, ObservationLostError
 from simswarm.live.supervisor.state import StateFolder
+from simswarm.live.validate.runs import read_real_run
+from simswarm.live.validate.validation import build_simulated_scenario
+from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.committed import CommittedState
 from simswarm.scenario.grammar import variables
@@ -443,3 +446,29 @@ until: 55s
         rolled_back, blocked = (premise.message for premise in run.unmet_premises)
         assert rolled_back.startswith("the release of web was rolled back")
         assert blocked.startswith("the release of api is blocked: it waits for api.1")
+
+
+@pytest.mark.live
+@pytest.mark.soak
+@pytest.mark.parametrize("swarm", ["docker", "simswarm"])
+def test_two_named_stacks_run_under_the_chosen_leader(machine, tmp_path, swarm):
+    text = """
+begin: converged
+cluster: {managers: 3, workers: 0, leader: m2}
+stack:
+  blog: {services: {db: {image: "simswarm-test/absent:1", deploy: {endpoint_mode: dnsrr}}}}
+  wiki: {services: {db: {image: "simswarm-test/absent:1", deploy: {endpoint_mode: dnsrr}}}}
+events:
+  - at: 1s
+    deploy:
+      blog: {services: {db: {image: "simswarm-test/absent:1", deploy: {endpoint_mode: dnsrr}}}}
+expect:
+  - always: raft.leader == 'm2' && services.blog_db.running == 1 && services.wiki_db.running == 1
+until: 8s
+"""
+    folder = StateFolder("docker-test", tmp_path / "live")
+    done = run_live(scenario_of(tmp_path, text), folder, LiveOptions(swarm), print)
+    assert (done.verdict, sorted(done.result["services"])) == ("pass", ["blog_db", "wiki_db"])
+    real = read_real_run(Bundle(done.save(tmp_path / "real.swrun", live=True)))
+    without_key = scenario_of(tmp_path, text.replace(", leader: m2", ""))
+    assert build_simulated_scenario(without_key, [real]).cluster.leader == "m2"

@@ -121,7 +121,7 @@ def test_a_run_follows_a_release_that_never_becomes_healthy():
 @pytest.mark.parametrize(("attempts", "verdict"), [(4, "pass"), (1000, "fail")])
 def test_a_crash_loop_may_use_up_its_attempts_for_ten_minutes(attempts, verdict):
     done = run(
-        RELEASE,
+        {**RELEASE, "may_fail": True},
         expect=[{"at_end": "services.web.tasks == 0"}],
         deploy={"replicas": 1, "restart_policy": {"max_attempts": attempts}},
         new={"exit": {"after": "30s", "code": 1}},

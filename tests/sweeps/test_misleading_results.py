@@ -117,10 +117,12 @@ def test_a_cell_whose_update_was_rolled_back_gets_a_note(tmp_path, monkeypatch, 
     sweep = ["sweep", "web.yaml", "--seeds=1..2", "-j1", '--grid=images["web:2"].pull=2s,missing']
     note = "the update of web was rolled back in 2 runs"
     run(sweep)
-    notes = [line for line in capsys.readouterr().out.splitlines() if "rolled back" in line]
+    notes = [line for line in capsys.readouterr().out.splitlines() if "the update of" in line]
     assert notes == [f'note  {note} with images["web:2"].pull=missing']
     run([*sweep, "--format=json"])
-    assert json.loads(capsys.readouterr().out)["notes"] == {'images["web:2"].pull=missing': [note]}
+    ((cell, (reason, outcome)),) = json.loads(capsys.readouterr().out)["notes"].items()
+    assert (cell, outcome) == ('images["web:2"].pull=missing', note)
+    assert reason.startswith("event 1 (update): the release of web was rolled back; to test that")
 
 
 @pytest.mark.slow

@@ -66,7 +66,7 @@ events:
   - {at: 28s, docker: service update --constraint-add node.labels.none!=x api}
   - {at: 29s, container: {target: api.1, exit: 0}}
   - {at: 30s, crash: newcomer, for: 2s}
-  - {at: 31s, update: {service: web, image: "web:bad"}}
+  - {at: 31s, update: {service: web, image: "web:bad"}, may_fail: true}
   - {at: 35s, crash: newcomer}  # a forcibly removed node would keep its containers running
   - {at: 36s, docker: {command: service rm flaky, retry: 1s}}
   - {at: 38s, docker: {command: node demote m3, retry: 1s}}

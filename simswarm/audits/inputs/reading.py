@@ -140,7 +140,7 @@ def read_audit_input(
         reading = _read_stack(stacks, cluster_scenario, variables, confinement, search_paths)
         environment = cluster_scenario or reading.scenario
         name = derive_default_name(str(files[0]))
-        if isinstance(stacks, Mapping):
+        if isinstance(stacks, Mapping) and len(present) > 1:
             name = f"{len(present)}-stacks"
     require_spread(environment, "audit")
     require_supported_scenario(environment)

@@ -6,6 +6,7 @@ import os
 import posixpath
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
@@ -15,6 +16,8 @@ from simswarm.audits.inputs.paths import StackPaths
 from simswarm.audits.inputs.untrusted import build_file_allowlist
 from simswarm.docker.compose.client import NEWEST_CLIENT, client
 from simswarm.docker.compose.yaml import StackDocument
+from simswarm.files.problems import ScenarioErrors
+from simswarm.files.yamltext import Document
 from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.loading.stacks import NamespacedFiles
 from simswarm.scenario.secrets_configs import Namespace
@@ -88,14 +91,16 @@ def list_stack_arguments(stacks: Stacks) -> list[StackArgument]:
 
 
 def select_stacks(stacks: Sequence[StackArgument], options: InputOptions) -> StackPaths:
-    """Return the stacks that arguments stand for. A single stack is simulated without a name.
+    """Return the stacks that arguments stand for.
+
+    A single stack is simulated without a name, unless the scenario of `--on` gives it that name.
 
     Raises:
         ScenarioError: A path is a directory, or a name is invalid or missing.
     """
     _require_files(stacks, options)
-    _require_valid_names(stacks, is_name_needed=len(stacks) > 1)
-    if len(stacks) == 1:
+    require_valid_names(stacks, is_name_needed=len(stacks) > 1)
+    if len(stacks) == 1 and stacks[0].name not in _list_stack_names(options.on):
         return stacks[0].paths
     # Stacks share a relative bind mount exactly if it is the same directory in the checkout.
     directories = [Path(os.path.abspath(stack.paths[0])).parent for stack in stacks]
@@ -105,6 +110,27 @@ def select_stacks(stacks: Sequence[StackArgument], options: InputOptions) -> Sta
         simulated = posixpath.join(FOLDER, *directory.relative_to(root).parts)
         selected[name] = NamespacedFiles(paths, Namespace(name=name, directory=simulated))
     return selected
+
+
+def adopt_stack_name(stacks: Sequence[StackArgument], on: Path | None) -> Sequence[StackArgument]:
+    """Give a single stack without a name the name that it has in the scenario of `--on`.
+
+    Raises:
+        ScenarioError: That scenario has several stacks.
+    """
+    names = _list_stack_names(on)
+    if not names or len(stacks) != 1 or stacks[0].name:
+        return stacks
+    require_valid_names(stacks, is_name_needed=len(names) > 1)
+    return [stacks[0]._replace(name=names[0])]
+
+
+def _list_stack_names(scenario: Path | None) -> list[str]:
+    with suppress(ScenarioErrors):  # It is reported when the scenario is loaded.
+        match scenario and Document(*read_text(scenario)).data:
+            case {"stack": dict(stacks)} if "services" not in stacks:
+                return list(stacks)
+    return []
 
 
 def select_old_stacks(
@@ -123,8 +149,8 @@ def select_old_stacks(
     if not old:
         return OldStacks(())
     is_single = len(arguments) == len(current) == 1
-    _require_valid_names(old, is_name_needed=not is_single)
-    _require_valid_names(current, is_name_needed=not is_single)
+    require_valid_names(old, is_name_needed=not is_single)
+    require_valid_names(current, is_name_needed=not is_single)
     older = {current[0].name: old[0]} if is_single else _match_stacks(old, current)
     unmatched = [stack.paths[0] for stack in old if stack not in older.values()]
     name_changes = [
@@ -184,7 +210,8 @@ def _require_files(stacks: Sequence[StackArgument], options: InputOptions) -> No
         )
 
 
-def _require_valid_names(stacks: Sequence[StackArgument], *, is_name_needed: bool) -> None:
+def require_valid_names(stacks: Sequence[StackArgument], *, is_name_needed: bool) -> None:
+    """Raise `ScenarioError` if the name of a stack is invalid, repeated, or needed but missing."""
     names = [stack.name for stack in stacks]
     for paths, name in stacks:
         if not name and is_name_needed:
@@ -193,7 +220,7 @@ def _require_valid_names(stacks: Sequence[StackArgument], *, is_name_needed: boo
                 f"{_NAMED_FORM}. To merge files into one stack, join them with a comma: a.yml,b.yml"
             )
         if name == "services":  # In a scenario, it would be taken for the key of an inline stack.
-            raise ScenarioError("the audit doesn't support the stack name 'services'")
+            raise ScenarioError("simswarm doesn't support the stack name 'services'")
         if name and not STACK_NAME.fullmatch(name):
             raise ScenarioError(f"'{name}' is not a stack name; use letters, digits, - and _")
         if name and names.count(name) > 1:

@@ -66,7 +66,7 @@ def describe_unprefixed_names(
     for stack in stacks:
         for spec in stack.services:
             if stack.prefix and (key := spec.name.removeprefix(stack.prefix)) in applications:
-                yield f"applications.{key} is ignored: among several stacks, write {spec.name}"
+                yield f"applications.{key} is ignored: in a named stack, write {spec.name}"
 
 
 def require_distinct_networks(stacks: Sequence[LoadedStack]) -> None:

@@ -20,6 +20,7 @@ from simswarm.audits.inputs.shared_files import (
 from simswarm.audits.inputs.stack_selection import (
     OldStacks,
     StackArgument,
+    adopt_stack_name,
     select_old_stacks,
     select_stacks,
 )
@@ -51,6 +52,7 @@ def read_versions(
     Raises:
         ScenarioError: A file or a name is invalid, or a file is outside the project.
     """
+    arguments = adopt_stack_name(arguments, options.on)
     stacks = select_stacks(arguments, options)
     files = list_files(stacks)
     old = None

@@ -1,7 +1,7 @@
 """Writes a stack's name into the names of its objects, as `docker stack deploy` would.
 
-A scenario deploys its initial stacks without names. Rewritten like this, several of them can each
-have their own `db` and their own network `default`.
+Checks and inference read a scenario's named stacks in this form, so that each has its own `db` and
+its own network `default`. The deployment itself is implemented in `client/deploy.py`.
 """
 
 from __future__ import annotations

@@ -24,8 +24,8 @@ _IGNORED_KEYS = (
     "name", "title", "question", "look_for", "seed", "sweep", "audit", "env_file",
     "x-assumed", "x-trace",
 )  # fmt: skip
-_TAKEN_FROM_THE_RUN = ("engine", "gossip")
-"""Settings of the cluster that `adapt_scenario_to_real_run` replaces."""
+_TAKEN_FROM_THE_RUN = ("engine", "gossip", "leader")
+"""Settings of the cluster that the simulation of a real run takes from that run."""
 
 
 class ScenarioChanges(NamedTuple):
@@ -94,7 +94,7 @@ def _dump_comparable_settings(scenario: Scenario, images: Collection[str]) -> Js
     behaviours = {name: scenario.image(name) for name in images}
     data = scenario.model_copy(update={"images": behaviours}).model_dump(exclude_none=True)
     for key in _TAKEN_FROM_THE_RUN:
-        del data["cluster"][key]
+        data["cluster"].pop(key, None)
     # A run that follows the engine of its hosts names the default client.
     if data["cluster"].get("client") == DEFAULT_ENGINE:
         del data["cluster"]["client"]

@@ -103,14 +103,18 @@ def build_simulated_scenario(scenario: Scenario, runs: Sequence[RealRun]) -> Sce
     """Return the scenario adjusted to match its real runs; see `adapt_scenario_to_real_run`.
 
     Raises:
-        ScenarioError: the runs had different random faults.
+        ScenarioError: the runs had different random faults or leaders.
     """
     if not runs:
         return scenario
     if scenario.nemesis is not None and len({run.result["seed"] for run in runs}) > 1:
         raise ScenarioError("these runs have different seeds, and so different random faults")
+    if len({run.first_leader for run in runs}) > 1:
+        raise ScenarioError("these runs began with different leaders; validate each by itself")
     return adapt_scenario_to_real_run(
-        scenario, runs[0].result, [run.sample.history for run in runs]
+        scenario.with_first_leader(runs[0].first_leader),
+        runs[0].result,
+        [run.sample.history for run in runs],
     )
 
 

@@ -51,11 +51,12 @@ def build_operator_request(
 
     match action:
         case actions.Deploy(name=name, stack=stack):
+            config, name = stack.get_deploy_arguments(name)
             make = partial(
-                deploy, stack.config, name, prune=action.prune, copies=copies, registry=registry
+                deploy, config, name, prune=action.prune, copies=copies, registry=registry
             )
-            deploys = build_stack_deployment(name, stack.config)
-            line = f"stack deploy {name or stack.name}".rstrip()
+            deploys = build_stack_deployment(name, config)
+            line = f"stack deploy {name or ''}".rstrip()
             return ClientRequest(line, make, retry_on_conflict=True, deploys=deploys)
         case actions.Update(service=service):
             change = build_service_change(action)

@@ -1,6 +1,7 @@
 """Implements the `patch` action: rolling maintenance that drains and reboots one node at a time.
 
-    drain ──> empty ──> shut down ──> off for `down` ──> boot ──> ready ──> activate ──> converged
+    drain ──> empty ──> `wait` ──> shut down ──> off for `down` ──> boot ──> ready ──> activate
+          ──> converged ──> `pause` before the next node
 
 Invariants:
     I1. Every wait has a limit. A patch that exceeds it stops, and leaves the node as it is.
@@ -123,8 +124,11 @@ class PatchRunner:
     ) -> Pauses:
         assert event.patch is not None
         for done, name in enumerate(nodes):
-            least = (len(nodes) - done) * (event.patch.down + UPDATE_MONITOR)
-            self._expected_end = self._world.t + least
+            least = (len(nodes) - done) * (event.patch.wait + event.patch.down + UPDATE_MONITOR)
+            pause = event.patch.pause if done else 0
+            self._expected_end = self._world.t + pause + least
+            if pause:
+                yield pause
             while name in self._busy:
                 yield POLL_INTERVAL
             self._busy.add(name)
@@ -189,6 +193,8 @@ class PatchRunner:
         yield from self._wait_for_step(
             "the node is not drained", partial(self._describe_remaining_work, name)
         )
+        if event.patch.wait:
+            yield event.patch.wait
         self._record_step(event, name, "shutdown", down=event.patch.down / SECOND)
         world.shut_down(name)
         yield from self._wait_for_step(

@@ -8,15 +8,16 @@ redacted; errors caused by the real values are still reported. An untrusted stac
 a use or error in order to see the value, so it is only read with fingerprints and placeholders
 (`Environment.assign_secret_placeholders`).
 
-Secret detection and the syntax of env files are implemented in `model/environment.py`.
+Secrets are detected in `model/environment.py`, and env files are parsed in `text/env_files.py`.
 """
 
 from __future__ import annotations
 
 import re
+from collections import ChainMap
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
@@ -25,7 +26,13 @@ from simswarm.docker import values
 from simswarm.docker.client import parse
 from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand, UpdateCommand
-from simswarm.docker.compose.variables import VariableUse
+from simswarm.docker.compose.model import StackRefusal
+from simswarm.docker.compose.variables import (
+    VariableUse,
+    find_variable_uses,
+    interpolate,
+    list_unset_variables,
+)
 from simswarm.docker.flags import BadValue
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
@@ -33,18 +40,24 @@ from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.copy import HIDDEN_PREFIX
 from simswarm.scenario.model.environment import (
     MIN_SECRET_LENGTH,
-    EnvFileSyntaxError,
     Variable,
     is_password,
     looks_like_generated_secret,
-    parse_env_file,
     read_variable,
 )
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.redaction import redact
+from simswarm.scenario.text.env_files import (
+    Assignment,
+    EnvFileSyntaxError,
+    FileValue,
+    parse_env_file,
+)
 from simswarm.scenario.text.files import NamedFiles, UnreadableFileError
 from simswarm.swarm.base.errors import SimswarmError
 
+MAX_EXPANSION = 10_000_000
+"""The most characters that the references of env files may add; each line can double them."""
 Report = Callable[[str, str, Path], Problem]
 """Creates a problem from an error code, a message, and the path of the wrong value."""
 
@@ -61,6 +74,8 @@ class Environment(NamedTuple):
     remarks: tuple[str, ...] = ()
     """Notes for the user about variables that look like secrets but are needed to deploy a stack.
     """
+    included: frozenset[str] = frozenset()
+    """The names of the scenario's variables that are part of an env file's values."""
 
     @property
     def values(self) -> dict[str, str]:
@@ -194,8 +209,8 @@ def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -
         named: The reader for the scenario's files.
         report: A factory for problems.
     """
-    raw_values: dict[str, Any] = {}
     problems: list[Problem] = []
+    lines: list[tuple[Path, Assignment]] = []
     files = data.get("env_file")
     names = files if isinstance(files, list) else [files]
     if not all(isinstance(file, str | int | float) for file in names):
@@ -203,27 +218,78 @@ def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -
     for index, name in enumerate(names):
         path: Path = ("env_file", index) if isinstance(files, list) else ("env_file",)
         try:
-            raw_values |= parse_env_file(named.text(str(name), "variables"))
+            lines += [(path, line) for line in parse_env_file(named.text(str(name), "variables"))]
         except UnreadableFileError as error:
             problems.append(report("E002", error.reason, path))
         except EnvFileSyntaxError as error:
             problems.append(report("E110", f"{name}: {error}", path))
     own = data.get("env")
     own = own if isinstance(own, Mapping) else {}
-    from_files = frozenset(raw_values.keys() - own.keys())
-    raw_values |= own
-    variables: dict[str, Variable] = {}
-    public = _list_secret_and_config_names(data)
-    for name, value in raw_values.items():
+    reader = _VariableReader(_list_secret_and_config_names(data), named, report, problems)
+    written = {}
+    for name, value in own.items():
         with suppress(PydanticCustomError):
-            # `DB_SECRET: pw2` names a secret, and doesn't hold one
-            is_name = isinstance(value, str) and value in public
-            variable = Variable(value) if is_name else read_variable(name, value, keep_secrets=True)
-            is_suspect = named.is_untrusted and not is_name and not variable.sha256
-            if is_suspect and looks_like_generated_secret(name, variable.value):
-                variable = Variable(variable.value, redact(name, variable.value.encode()))
-            variables[name] = variable
-    return Environment(variables, problems, has_files=bool(names), from_files=from_files)
+            written[name] = reader.read(name, value)
+    option = next((value for value in own.values() if isinstance(value, FileValue)), FileValue(()))
+    later = [(("env", line.name), line) for line in option.lines]
+    # The scenario's files and those of `--env-file` may each refer to the other's variables.
+    preview = replace(reader, problems=[], included=set()).expand(later, written)
+    variables = reader.expand(lines, preview | written) | written
+    expanded = reader.expand(later, variables)
+    variables |= {name: expanded[name] for name in own if isinstance(own[name], FileValue)}
+    from_files = frozenset(variables.keys() - own.keys())
+    included = frozenset(reader.included)
+    return Environment(variables, problems, bool(names), from_files, included=included)
+
+
+@dataclass(slots=True)
+class _VariableReader:
+    """Determines the values of variables, and which of them are secret."""
+
+    public: Collection[object]
+    """The names of secrets and configs: `DB_SECRET: pw2` names a secret, and doesn't hold one."""
+    named: NamedFiles
+    report: Report
+    problems: list[Problem]
+    included: set[str] = field(default_factory=set)
+    """The names that env files refer to without having set them."""
+
+    def read(self, name: str, value: object, *, includes_secret: bool = False) -> Variable:
+        if isinstance(value, str) and value in self.public:
+            return Variable(value)
+        variable = read_variable(name, value, keep_secrets=True)
+        is_suspect = self.named.is_untrusted and looks_like_generated_secret(name, variable.value)
+        if (is_suspect or includes_secret) and not variable.sha256:
+            return Variable(variable.value, redact(name, variable.value.encode()))
+        return variable
+
+    def expand(
+        self, lines: Iterable[tuple[Path, Assignment]], others: Mapping[str, Variable]
+    ) -> dict[str, Variable]:
+        """Return the variables of env files. A name refers to an earlier line, or to `others`."""
+        variables: dict[str, Variable] = {}
+        known = ChainMap(variables, dict(others))
+        length = 0
+        for path, (name, template) in lines:
+            names = [use.name for use in find_variable_uses(template)]
+            self.included.update(used for used in names if used not in variables)
+            values = {used: known[used].value for used in names if used in known}
+            length += sum(len(values.get(used, "")) for used in names)
+            if length > MAX_EXPANSION:
+                message = f"the references expand to more than {MAX_EXPANSION:,} characters"
+                self.problems.append(self.report("E110", f"{name}: {message}", path))
+                values = {}
+            for unset in list_unset_variables(template, values):
+                message = f"the variable '{unset}' is empty in the value of {name}"
+                self.problems.append(self.report("W212", message, path))
+            try:
+                value = interpolate({name: template}, values)[name]
+            except StackRefusal as refusal:  # `${NAME:?}`; Docker's message has no value.
+                self.problems.append(self.report("E160", refusal.message, path))
+                value = ""
+            includes_secret = any(known[used].sha256 for used in values)
+            variables[name] = self.read(name, value, includes_secret=includes_secret)
+        return variables
 
 
 def find_used_variables(stacks: Iterable[Stack], events: Iterable[Event]) -> set[str]:

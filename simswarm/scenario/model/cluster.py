@@ -355,6 +355,8 @@ class Cluster(FrozenModel):
     """The names of the machines, instead of `managers` and `workers`; requires `formed: false`.
     Until a swarm exists, the first machine counts as the manager and the others as workers.
     """
+    leader: Text | None = None
+    """The manager that leads at the start. Default: the managers take turns by seed."""
     zones: tuple[Text, ...] = ()
     node: NodeDefaults = NodeDefaults()
     """The default settings for all nodes, including nodes that join later."""
@@ -438,6 +440,16 @@ class Cluster(FrozenModel):
         return self
 
     @model_validator(mode="after")
+    def _check_leader_is_manager(self) -> Self:
+        if self.leader is not None and not self.formed:
+            hint = "the node that runs `docker swarm init` leads; remove 'leader'"
+            raise invalid("E105", "'leader' requires a formed swarm", hint, key="leader")
+        if self.leader not in (None, *self.manager_names):
+            hint = f"managers are {', '.join(self.manager_names)}"
+            raise invalid("E105", f"there is no manager '{self.leader}'", hint, key="leader")
+        return self
+
+    @model_validator(mode="after")
     def _check_existing_resources(self) -> Self:
         existing = self.existing
         if not self.formed and (existing.networks or existing.secrets or existing.configs):
@@ -513,6 +525,10 @@ class Cluster(FrozenModel):
         if self.names is not None:
             return self.names[:1]
         return tuple(f"m{number}" for number in range(1, self.managers + 1))
+
+    def choose_first_leader(self, seed: int) -> str:
+        """Return the manager that forms the swarm. In a real swarm, any of them may be leading."""
+        return self.leader or self.manager_names[(seed - 1) % len(self.manager_names)]
 
     @property
     def worker_names(self) -> tuple[str, ...]:

@@ -48,14 +48,6 @@ _IDENTIFIER = re.compile(
     r"[^A-Z](ID|SHA[0-9]*|DIGEST|COMMIT|REVISION|NODE|HOSTNAME|LABEL|ZONE|NETWORK|VOLUME)$"
 )
 """Matches the name suffixes of variables that hold public, but random-looking, identifiers."""
-_LINE = re.compile(
-    r"""[ \t]*(?:export[ \t]+)?(?P<name>[A-Za-z_][\w.-]*)[ \t]*=[ \t]*
-    (?:'(?P<literal>[^']*)'|"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<plain>(?:[^\s#]|[^\S\n]+(?!\#)[^\s]|\#)*))
-    [^\S\n]*(?:\#[^\n]*)?(?:\n|$)""",
-    re.VERBOSE,
-)
-_BLANK = re.compile(r"[^\S\n]*(?:#[^\n]*)?(?:\n|$)")
-_ESCAPES = {"n": "\n", "r": "\r", "t": "\t"}
 
 
 class Variable(Value, frozen=True):
@@ -123,34 +115,6 @@ def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Va
         return Variable(text)
     digest = redact(name, text.encode())
     return Variable(text if keep_secrets else digest, digest)
-
-
-class EnvFileSyntaxError(ValueError):
-    """A syntax error in a line of an env file."""
-
-
-def parse_env_file(text: str) -> dict[str, str]:
-    """Parse `NAME=value` lines in shell syntax, including `export`, quotes and comments.
-
-    Raises:
-        EnvFileSyntaxError: A line is not an assignment, a comment or blank.
-    """
-    variables: dict[str, str] = {}
-    position = 0
-    while position < len(text):
-        blank = _BLANK.match(text, position)
-        line = blank or _LINE.match(text, position)
-        if line is None:
-            number = text.count("\n", 0, position) + 1
-            raise EnvFileSyntaxError(f"line {number} is not NAME=value")
-        if blank is None:
-            quoted = line["quoted"]
-            if quoted is not None:
-                quoted = re.sub(r"\\(.)", lambda at: _ESCAPES.get(at[1], at[1]), quoted)
-            parts = (line["literal"], quoted, line["plain"])
-            variables[line["name"]] = next(part for part in parts if part is not None)
-        position = line.end()
-    return variables
 
 
 def _serialize_variable(value: Variable) -> object:

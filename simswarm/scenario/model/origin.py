@@ -40,6 +40,8 @@ class Origin:
     """Variables from env files that nothing references. They are never serialized, but an event
     that is added later can use them.
     """
+    included_variables: frozenset[str] = field(default=frozenset(), compare=False)
+    """The variables that are part of an env file's values, which a locked scenario has expanded."""
     assumes: bool = field(default=False, compare=False)
     """True if the scenario has no `cluster` section, so that cluster settings are inferred."""
     is_changed: bool = field(default=False, compare=False)

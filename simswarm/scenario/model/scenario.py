@@ -286,6 +286,14 @@ class Scenario(SourceLocatedModel):
         """The parsed YAML of a hunt file, for error positions; empty for other scenarios."""
         return self._origin.document or Document("", self.file or "scenario")
 
+    def with_first_leader(self, name: str = "") -> Self:
+        """Return a copy that names its first leader, if there is a choice; by default its own."""
+        cluster = self.cluster
+        if not cluster.formed or cluster.managers == 1 or self.hunt is not None:
+            return self
+        leader = name if name in cluster.manager_names else cluster.choose_first_leader(self.seed)
+        return self.model_copy(update={"cluster": cluster.model_copy(update={"leader": leader})})
+
     def with_strategy(self, strategy: Strategy) -> Self:
         """Return a copy with another placement strategy.
 

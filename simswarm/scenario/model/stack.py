@@ -18,18 +18,26 @@ class Stack(NamedTuple):
     """A stack file's content and the objects that it declares."""
 
     name: str
-    """The stack's name in the scenario. Service names are not yet prefixed with it."""
+    """The name under which the scenario's `stack` lists it, or an empty string."""
     content: Mapping[str, Any]
     config: Config
-    """The content as parsed by `docker stack deploy`."""
+    """The parsed content. The objects of a named stack have their full names."""
     services: tuple[ServiceSpec, ...] = ()
-    """The stack's services in file order, without the stack name as a prefix."""
+    """The services of `config`, in file order."""
     variables: frozenset[str] = frozenset()
     """The names of the variables that the stack references."""
     one_shot: tuple[str, ...] | None = None
     """The names of the `services` that the stack lists as `one_shot`; None if it has no list."""
     absent_files: tuple[str, ...] = ()
     """The files that the stack refers to, and that were replaced by placeholders."""
+    unprefixed_config: Config | None = None
+    """For a named stack, the parsed content before its objects got the prefix."""
+
+    def get_deploy_arguments(self, name: str | None = None) -> tuple[Config, str | None]:
+        """Return the file and the name for `docker stack deploy`; a named stack ignores `name`."""
+        if self.unprefixed_config is None:
+            return self.config, name
+        return self.unprefixed_config, self.name
 
 
 _STACK_SCHEMA: JsonSchema = {

@@ -67,7 +67,6 @@ EXPLANATIONS: dict[str, str] = {
     "E160": "docker stack deploy refuses the stack file; the message is docker's.",
     "E161": "The swarm would refuse this service because its name, a constraint, a port or a "
     "resource amount is invalid.",
-    "E162": "Two stacks have a service of the same name.",
     "E164": "A secret or config can't be created: its file is unreadable, empty or too large, or "
     "its name is invalid.",
     "E170": "The path doesn't exist in the scenario. Segments are separated by dots; events and "

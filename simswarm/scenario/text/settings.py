@@ -24,6 +24,9 @@ from simswarm.swarm.base.values import Value
 _STEP = re.compile(r"""\.?(?:\[\s*(?:"([^"]*)"|'([^']*)'|(\d{1,6}))\s*\]|([^.\[\]]+))""")
 _LATER_FILES = ("x-simswarm", "more")
 """The path at which a locked stack keeps the files that override its first file."""
+_SECTIONS = ("networks", "volumes", "secrets", "configs")
+_LISTS_OF_PAIRS = ("environment", "labels", "networks", "sysctls")
+"""The keys of a service that Compose accepts as a list or as a mapping."""
 
 
 class SettingPathError(ValueError):
@@ -142,29 +145,79 @@ def _get_nested_value(data: Any, path: Sequence[str | int]) -> Any:
     return data
 
 
-def _resolve_service_path(stack: Mapping[str, Any], rest: list[str], prefix: Path) -> list[str]:
-    """Return the path at which a service's setting takes effect in a stack of one or more files.
+def _set_in_stack(
+    stack: Mapping[str, Any], rest: list[str], value: Any, prefix: Path
+) -> tuple[Any, Path]:
+    """Set a value so that a stack has it after Docker has merged the stack's files.
+
+    The merge drops a later file's zero and appends its list, so only one file keeps the path.
 
     Raises:
-        SettingPathError: The stack has no such service.
+        SettingPathError: The stack has no such service, or the path names an item of a merged list.
     """
     more = _get_nested_value(stack, _LATER_FILES)
-    later = more if isinstance(more, list) else []
-    for index in reversed(range(len(later))):
-        if _get_nested_value(later[index], rest) is not None:
-            return [*_LATER_FILES, str(index), *rest]
-    sections = [_get_nested_value(file, ["services"]) for file in (stack, *later)]
+    files = [stack, *(more if isinstance(more, list) else ())]
+    sections = [_get_nested_value(file, rest[:1]) for file in files]
     names = {name: None for section in sections if isinstance(section, Mapping) for name in section}
-    name, below = _find_longest_matching_key(names, rest[1:])
-    if below and name not in names:
+    name, below = _find_longest_matching_key(names, rest[1:] or [""])
+    if rest[0] == "services" and below and name not in names:
         hint = did_you_mean(name, list(names)) or "to add a service, set it to {image: …}"
         raise SettingPathError(f"the stack has no service '{name}'", hint, prefix)
-    return rest
+    holders = [i for i, part in enumerate(sections) if isinstance(part, Mapping) and name in part]
+    in_lists = [i for i, file in enumerate(files) if _leads_into_list(file, rest)]
+    if len(in_lists) > 1:
+        message = f"several files of the stack have the list in '{'.'.join(rest)}'"
+        raise SettingPathError(message, "set the whole list")
+    if in_lists or not below:
+        targets = in_lists or holders[:1] or [0]
+    elif rest[0] != "services":
+        targets = holders[-1:] or [0]  # A later file replaces a network or a volume as a whole.
+    else:
+        # A later file's `env_file` or logging driver can displace what an earlier file sets.
+        targets = holders if below[1:] and below[0] in ("environment", "logging") else holders[:1]
+    for index, file in enumerate(files):
+        if index in targets:
+            place = (*prefix, *_LATER_FILES, index - 1) if index else prefix
+            files[index], resolved = _set_key(file, rest, value, place)
+        else:
+            files[index] = _remove_nested_value(file, rest)
+    first, *later = files
+    return _set_key(first, list(_LATER_FILES), later, prefix)[0] if later else first, resolved
+
+
+def _convert_to_mapping(data: Any, step: str, key: object) -> Any:
+    """Convert a list such as `environment: [A=1]` to a mapping, if the next step is a name."""
+    if isinstance(data, list) and key in _LISTS_OF_PAIRS and not step.isdecimal():
+        pairs = (str(item).partition("=") for item in data)
+        return {name: value if equals else None for name, equals, value in pairs}
+    return data
+
+
+def _leads_into_list(data: Any, rest: list[str], key: str = "") -> bool:
+    data = _convert_to_mapping(data, rest[0], key)
+    if not isinstance(data, Mapping):
+        return isinstance(data, list)
+    key, rest = _find_longest_matching_key(data, rest)
+    return bool(rest) and _leads_into_list(data.get(key), rest, key)
+
+
+def _remove_nested_value(data: Any, rest: list[str], key: str = "") -> Any:
+    mapping = _convert_to_mapping(data, rest[0], key)
+    if not isinstance(mapping, Mapping):
+        return data
+    key, rest = _find_longest_matching_key(mapping, rest)
+    if key not in mapping:
+        return data
+    if rest:
+        return {**mapping, key: _remove_nested_value(mapping[key], rest, key)}
+    return {other: value for other, value in mapping.items() if other != key}
 
 
 def _set_nested_value(data: Any, rest: list[str], value: Any, prefix: Path) -> tuple[Any, Path]:
     if not rest:
         return value, prefix
+    if "services" in prefix:
+        data = _convert_to_mapping(data, rest[0], prefix[-1])
     if isinstance(data, list):
         index = _find_list_item_index(data, rest[0], prefix)
         changed, resolved = _set_nested_value(data[index], rest[1:], value, (*prefix, index))
@@ -179,8 +232,16 @@ def _set_nested_value(data: Any, rest: list[str], value: Any, prefix: Path) -> t
     is_deploy_event = prefix[:1] == ("events",) and prefix[2:] == ("deploy",)
     if is_deploy_event and rest[0] == "services" and "services" not in data:
         rest = ["stack", *rest]  # The short form `deploy: ./stack.yml` doesn't show this key.
-    if "stack" in prefix[-2:] and rest[0] == "services" and len(rest) > 1:
-        rest = _resolve_service_path(data, rest, prefix)
+    # In `stack.networks`, only an inline stack's `services` show that it isn't a stack's name.
+    is_section = rest[0] == "services" or (rest[0] in _SECTIONS and "services" in data)
+    if is_section and "stack" in prefix[-2:] and "services" not in prefix:
+        return _set_in_stack(data, rest, value, prefix)
+    return _set_key(data, rest, value, prefix)
+
+
+def _set_key(
+    data: Mapping[str, Any], rest: list[str], value: Any, prefix: Path
+) -> tuple[Any, Path]:
     key, rest = _find_longest_matching_key(data, rest)
     changed, resolved = _set_nested_value(data.get(key), rest, value, (*prefix, key))
     return {**data, key: changed}, resolved

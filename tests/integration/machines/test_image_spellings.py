@@ -53,7 +53,11 @@ def test_an_event_changes_an_image_and_keeps_the_rest_of_its_entry(verb):
         "images": {"docker.io/nginx": {"start": "10s"}},
         "events": [
             {"at": "20s", verb: {"library/nginx:latest": {"exit": {"after": "1s", "code": 1}}}},
-            {"at": "21s", "docker": "service update --detach --force --image nginx web"},
+            {
+                "at": "21s",
+                "docker": "service update --detach --force --image nginx web",
+                "may_fail": True,
+            },
         ],
         "until": "45s",
         "expect": [

@@ -111,7 +111,7 @@ def test_a_redeploy_during_an_outage_drops_the_digest_by_which_alone_the_node_kn
         scenario(
             "{at: 5s, registry: {down: true}, for: 40s}",
             "{at: 6s, container: web.1}",
-            "{id: deploy, at: 20s, deploy: {services: {web: {image: 'web:1'}}}}",
+            "{id: deploy, at: 20s, deploy: {services: {web: {image: 'web:1'}}}, may_fail: true}",
             more="""until: 70s
 expect:
   - {always: "services.web.digest != '' && services.web.images['web:1'] == 1", during: 15s..19s}

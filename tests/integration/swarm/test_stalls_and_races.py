@@ -84,7 +84,7 @@ def test_the_rollback_comes_before_the_restart_in_some_of_eight_runs(broken, mos
         "expect": [{"availability": {"service": "web", "max_downtime": "1m"}}],
         "until": "20s",
     }
-    update = [{"at": "1s", "update": {"service": "web", "image": "web:2"}}]
+    update = [{"at": "1s", "update": {"service": "web", "image": "web:2"}, "may_fail": True}]
     outages = [run(1, update, seed=seed, **keys).expectations[0].measured for seed in range(1, 9)]
     # If the rollback comes first, the old version waits for the restart delay of 5 s.
     delayed = [outage for outage in outages if outage > min(outages) + 2]

@@ -68,7 +68,7 @@ slow = pytest.mark.slow
 def test_an_outage_of_a_listed_service_passes_and_is_reported(event, limit):
     verdict, message = evaluate(build([event], limit))
     assert verdict == "pass"
-    happened = r"db was down for \d+\.\d s( and \d+ requests failed)?"
+    happened = r"db was down for \d+\.\d s( and \d+ requests failed then or in the 30 s after)?"
     assert re.match(rf"{happened} \(accepted\); apart from that, ", message)
     assert evaluate(build([event], limit | {"unless_down": [], "max_downtime": "2s"}))[0] == "fail"
 
@@ -116,7 +116,7 @@ def test_the_accepted_and_the_counted_failures_add_up_to_those_of_the_window(
     records = run.trace.records("request.failed")
     failed = sum(start <= record.t - record.duration < 75 for record in records)
     message = run.expectations[0].message
-    accepted = re.search(r"(\d+) requests? failed \(accepted\)", message)
+    accepted = re.search(r"(\d+) requests? failed then or in the 30 s after \(accepted\)", message)
     counted = re.findall(r"(\d+) (?:failed request|of \d+ requests|in all flows)", message)
     assert int(accepted[1] if accepted else 0) + int(counted[-1]) == failed, message
 

@@ -205,7 +205,7 @@ def test_a_disk_that_is_erased_in_the_window_is_one_loss_whatever_follows(later)
     erase = "{id: outage, at: 10s, crash: {target: w1, lose: disk}, for: 5s}"
     found = judged(f"{erase}, {later}", where=PINNED, during="outage")
     assert (found.verdict, found.measured) == ("fail", 1)
-    assert found.message == "db.1 lost the volume pg with the disk of w1 at 10.0 s"
+    assert found.message.endswith("without the volume pg, which was lost with the disk of w1")
 
 
 @pytest.mark.parametrize("events", ["", "{at: 10s, crash: {target: w1, lose: disk}}"])

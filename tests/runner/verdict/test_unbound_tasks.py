@@ -44,8 +44,8 @@ def test_a_downtime_names_the_cause_that_lasted_longest(run):
     assert "missing from DNS and the load balancer" in run.expectations[0].message
 
 
-def test_min_counts_a_healthy_unbound_task_and_the_run_notes_it(run):
-    assert run.expectations[1].verdict == "pass"
+def test_min_does_not_count_an_unbound_task_and_the_run_notes_it(run):
+    assert run.expectations[1].verdict == "fail"
     (note,) = (note for note in run.result["warnings"] if note.startswith(UNBOUND_TASKS))
     assert "(t.1)" in note
     assert "service update --force t" in note

@@ -1,30 +1,90 @@
 """Simulates the route table of a proxy that polls the swarm for running tasks, as Traefik does.
 
+Its health checks probe the backends of a service one after another. One failed probe removes a
+backend, and one success restores it. When the routes change, all backends count as healthy again.
+
+Source: Traefik 2.11 and 3.7, measured in `tests/serve/test_traefik_failover.py`.
 The result of a poll is determined in `runner/traffic/polling.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TypeVar
+from collections.abc import Callable, Iterator, Sequence
+from typing import TypeAlias, TypeVar
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import SECOND, Duration
-from simswarm.worlds.sim.traffic.applications import Candidates, Discovery
+from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.traffic.applications import (
+    Candidates,
+    Discovery,
+    Failover,
+    ProxyHealthCheck,
+)
+from simswarm.worlds.sim.traffic.requests import RequestOutcome
 from simswarm.worlds.sim.traffic.routing import Address, Destination, Name
 
 DIAL_TIMEOUT: Duration = 30 * SECOND
 """The time after which a proxy gives up on an unreachable address. Source: Traefik's default."""
 
 T = TypeVar("T")
+Probe: TypeAlias = Callable[[Destination, Duration, Callable[[RequestOutcome], None]], None]
+"""Connects to a destination within a timeout, and reports the outcome."""
+
+
+class _HealthChecker:
+    """Probes the backends of one service, until the routes change."""
+
+    def __init__(
+        self,
+        env: SimEnvironment,
+        probe: Probe,
+        check: ProxyHealthCheck,
+        backends: Sequence[Destination],
+    ) -> None:
+        self._env = env
+        self._probe = probe
+        self._check = check
+        self._backends = backends
+        self._due = env.now if check.begins_at_once else env.now + check.interval
+        self.is_stopped = False
+        self.unhealthy: dict[Destination, bool] = {}
+        """The removed backends, each with True if it may only have been probed too early."""
+        env.call_in(self._due - env.now, self._probe_next, iter(backends))
+
+    def _probe_next(self, remaining: Iterator[Destination]) -> None:
+        if self.is_stopped:
+            return
+        if (backend := next(remaining, None)) is None:
+            now = self._env.now
+            self._due = max(self._due + self._check.interval, now)
+            self._env.call_in(self._due - now, self._probe_next, iter(self._backends))
+            return
+
+        def on_outcome(outcome: RequestOutcome) -> None:
+            is_early = backend not in self.unhealthy or outcome.culprit == "starting"
+            self.unhealthy.pop(backend, None)
+            if outcome.error:
+                self.unhealthy[backend] = is_early
+            self._probe_next(remaining)
+
+        self._probe(backend, self._check.timeout, on_outcome)
 
 
 class PolledRoutes:
     """The backends that one task of a proxy found in its last successful poll."""
 
     def __init__(
-        self, discovery: Discovery, names: Sequence[str], networks: Sequence[str], entropy: Entropy
+        self,
+        discovery: Discovery,
+        names: Sequence[str],
+        networks: Sequence[str],
+        entropy: Entropy,
+        env: SimEnvironment,
+        probe: Probe,
     ) -> None:
+        self._env = env
+        self._probe = probe
         self._discovery = discovery
         self._names = names
         self._networks = networks
@@ -32,23 +92,56 @@ class PolledRoutes:
         self._found: dict[str, list[Candidates]] = {}
         self._failure = ""
         """The reason why the last poll failed, or an empty string."""
-        self.destinations: dict[str, list[Address | Name]] = {}
+        self._destinations: dict[str, list[Address | Name]] = {}
         """The chosen destination of each backend, by name or selector."""
+        self.failover: dict[str, Failover] = {}
+        self._checkers: dict[str, _HealthChecker] = {}
 
     def poll(self) -> None:
         """Replace the routes, or keep them if the poll fails."""
         self._failure = self._choose(self._discovery.list_poll_failures())
         if self._failure:
             return
+        before = dict(self._destinations), dict(self.failover)
         for name in self._names:
             self._found[name] = self._discovery.list_backends(name)
-            self.destinations[name] = [self._choose(backend) for backend in self._found[name]]
+            self._destinations[name] = [self._choose(backend) for backend in self._found[name]]
+            self.failover[name] = self._discovery.read_failover(name)
+        if before != (self._destinations, self.failover):
+            self.stop_health_checks()
+            self._checkers = {
+                name: _HealthChecker(self._env, self._probe, check, self._destinations[name])
+                for name in self._names
+                if (check := self.failover[name].check)
+            }
+
+    def stop_health_checks(self) -> None:
+        """Stop probing the backends."""
+        for checker in self._checkers.values():
+            checker.is_stopped = True
+
+    def list_healthy(self, name: str) -> list[Address | Name]:
+        """Return the destinations for a name or selector that no health check has removed."""
+        unhealthy = self._checkers[name].unhealthy if name in self._checkers else {}
+        return [to for to in self._destinations.get(name, ()) if to not in unhealthy]
+
+    def draw_retry_delay(self, name: str, failures: int) -> Duration | None:
+        """Return the delay before a request's next attempt, or None if it has none left."""
+        _, attempts, first_delay = self.failover.get(name, Failover())
+        if failures >= attempts:
+            return None
+        # Traefik's delays grow geometrically, but platforms round powers differently.
+        mean = first_delay + first_delay * (failures - 1) // (attempts - 1)
+        return self._entropy.integer(mean // 2, mean * 3 // 2) if mean else 0
 
     def _choose(self, options: Sequence[T]) -> T:
         return options[0] if len(options) == 1 else self._entropy.choice(options)
 
     def find_stale_name(self) -> str:
-        """Return a name whose backends the next poll may change, or an empty string."""
+        """Return a name whose backends the next poll or probe may change, or an empty string."""
+        for name, checker in self._checkers.items():
+            if any(checker.unhealthy.values()):
+                return name
         if all(self._discovery.list_poll_failures()):
             return ""
         list_backends = self._discovery.list_backends
@@ -58,6 +151,8 @@ class PolledRoutes:
 
     def explain_missing(self, name: str) -> str:
         """Return the reason why there is no route for a name; empty if it just has no tasks."""
+        if self._destinations.get(name):
+            return "all have failed its health check"
         return self._discovery.explain_ignored(name) or self._failure
 
     def find_foreign_network(self, to: Destination) -> str:
