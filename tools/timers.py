@@ -178,7 +178,7 @@ until: 85s
 LEADER = """
 simswarm: 1
 name: leader
-cluster: {managers: 3, workers: 0, network: perfect}
+cluster: {managers: 3, workers: 0, leader: m1, network: perfect}
 events: [{id: it, at: 30s, crash: m1}]
 until: 95s
 """

@@ -84,7 +84,9 @@ def simulate(name: str, seeds: int) -> list[Sample]:
     """Simulate a scenario with this many seeds, which take the fault times in turn."""
     samples = []
     for first_seed, fault_time in enumerate(FAULT_TIMES, 1):
-        scenario = load_scenario(get_scenario_file(name), {FAULT_TIME_KEY: fault_time})
+        # m1 led at the start of every real run.
+        settings = {FAULT_TIME_KEY: fault_time, "cluster.leader": "m1"}
+        scenario = load_scenario(get_scenario_file(name), settings)
         own_seeds = range(first_seed, seeds + 1, len(FAULT_TIMES))
         samples += simulate_in_process(format_locked_scenario(scenario), own_seeds)
     return samples

@@ -18,6 +18,11 @@ RUN python3 -m venv /opt/simswarm \
  && if [ -s /tmp/pip.pem ]; then export PIP_CERT=/tmp/pip.pem; fi \
  && /opt/simswarm/bin/pip install --no-cache-dir --only-binary :all: -r /tmp/requirements.txt
 
+# `guest/images.py` gives images a digest in the classic image store, which Engine 29 no longer
+# uses by default. Unlike --storage-driver, this leaves dockerd the choice of a working driver.
+RUN mkdir -p /etc/docker \
+ && echo '{"features": {"containerd-snapshotter": false}}' >/etc/docker/daemon.json
+
 # The larger part first: it changes less often.
 COPY simswarm/swarm /opt/simswarm/src/simswarm/swarm
 RUN python3 -m compileall -q /opt/simswarm/src

@@ -16,7 +16,8 @@ from collections.abc import Callable, Iterator
 from importlib import metadata
 from pathlib import Path
 
-from docker import errors
+from docker import auth, errors
+from docker.credentials import StoreError
 
 from simswarm.live.hosts.machine import Machine
 from simswarm.live.hosts.pip_certificates import CERTIFICATE_HINT, read_pip_certificates
@@ -133,14 +134,26 @@ def _ensure_base_image(machine: Machine, release: str, say: Callable[[str], None
         return present
     base = f"debian:{release}"
     say(f"pulling {base}")
-    try:
-        machine.client.pull(base)
-    except errors.APIError as error:
+    if error := _pull_image(machine, base):
         raise Unavailable(
-            f"{machine.record.name} has no image {base} and can't pull it ({error.explanation}). "
+            f"{machine.record.name} has no image {base} and can't pull it ({error}). "
             f"Without a registry, run this once as root: sh {HERE / 'import-base.sh'} {release}"
-        ) from None
+        )
     return base
+
+
+def _pull_image(machine: Machine, name: str) -> str:
+    """Pull an image from Docker Hub; return the error, or an empty string."""
+    login = None
+    # Like Docker's client, pull anonymously if the credential helper is missing or fails.
+    with contextlib.suppress(errors.DockerException, StoreError):
+        login = auth.load_config().resolve_authconfig()
+    try:
+        steps = list(machine.client.pull(name, stream=True, decode=True, auth_config=login or {}))
+    except errors.APIError as error:
+        return str(error.explanation)
+    # An error after the first byte of the response arrives inside the stream.
+    return next((step["errorDetail"]["message"] for step in steps if "errorDetail" in step), "")
 
 
 def _build_image(
@@ -153,6 +166,9 @@ def _build_image(
             entry.size = len(content)
             archive.addfile(entry, io.BytesIO(content))
     context.seek(0)
+    # The base is present, so no login is needed. The SDK would ask every credential helper, and
+    # has no option against that.
+    machine.client._set_auth_headers = lambda headers: None
     steps = machine.client.build(
         fileobj=context,
         custom_context=True,

@@ -113,8 +113,9 @@ def _inspect_image(machine: MachineRecord, name: str) -> SourceImage | None:
             if error.is_client_error():  # The name is unknown or invalid.
                 return None
             raise
-    exposed = [port.split("/") for port in (found["Config"] or {}).get("ExposedPorts") or ()]
-    ports = tuple(int(number) for number, protocol in exposed if protocol == "tcp")
+    exposed = (found["Config"] or {}).get("ExposedPorts") or ()
+    numbers = (port.removesuffix("/tcp") for port in exposed)  # The default protocol is TCP.
+    ports = tuple(int(number) for number in numbers if number.isdecimal())
     return SourceImage(machine, found["Id"], found.get("Architecture", ""), found["Size"], ports)
 
 

@@ -163,6 +163,11 @@ class Quirk(Enum):
         "configs again, so the task fails.",
         "swarmkit agent/worker.go (Init), agent/secrets/secrets.go",
     )
+    CLEAN_STOP_COMPLETES_TASKS = (
+        "After a clean restart of dockerd, a task on a network is complete if its container exited "
+        "with 0, so the restart condition on-failure doesn't replace it.",
+        "moby daemon/daemon.go (Shutdown), cluster/executor/container/controller.go (Remove)",
+    )
     UNSTORED_TASK_STAYS_ACCEPTED = (
         "A task that its node couldn't store on a full disk stays accepted, even after space is "
         "freed, until the managers change the task or the node reboots.",

@@ -52,6 +52,7 @@ from simswarm.swarm.manager.orchestrator.updates import (
     is_paused,
 )
 from simswarm.swarm.model.objects import Service, Task, TaskState
+from simswarm.swarm.model.specs import RestartCondition
 
 FEW_TASKS = 5
 """The number of tasks up to which explaining each is cheaper than grouping them."""
@@ -170,7 +171,22 @@ def _explain_idle_service(view: ClusterView, service: ServiceFacts) -> Wait:
         quirks = (Quirk.NEW_PLACEMENT_HIDES_NEW_PORTS,)
         return Wait(Phase.OTHER, subject, service.service, quirks=quirks)
     phase = Phase.START if _is_leader_writing(view) else Phase.OTHER
-    return Wait(phase, partial(_describe_abandoned_slot, view, service), service.service)
+    wait = Wait(phase, partial(_describe_abandoned_slot, view, service), service.service)
+    is_quirk = has_lost_task_to_clean_stop(view, service)
+    return wait._replace(quirks=(Quirk.CLEAN_STOP_COMPLETES_TASKS,)) if is_quirk else wait
+
+
+def has_lost_task_to_clean_stop(view: ClusterView, service: ServiceFacts) -> bool:
+    """Return True if `on-failure` has left a slot empty whose container dockerd itself stopped."""
+    policy = service.service.spec.task.restart
+    if policy is None or policy.condition != RestartCondition.ON_FAILURE:
+        return False
+    return any(
+        task.id in view.truth.stopped_by_shutdown
+        and task.status.state is TaskState.COMPLETE
+        and is_slot_unserved(view, service, task)
+        for *_, task in view.committed.list_slots(service)
+    )
 
 
 # ── updates ──────────────────────────────────────────────────────────────────────────────────

@@ -121,7 +121,7 @@ def connect(
     """
     try:
         with contextlib.ExitStack() as on_error:
-            client = _create_api_client(utils.kwargs_from_env(environment=environment))
+            client = _create_api_client(environment or get_context_variables(DEFAULT_CONTEXT))
             on_error.callback(client.close)
             client.trust_env = False  # REQUESTS_CA_BUNDLE would replace the engine's own CA.
             client.timeout = first_seconds
@@ -136,11 +136,24 @@ def connect(
     return client
 
 
-def _create_api_client(settings: Mapping[str, Any]) -> Any:
-    url = settings.get("base_url", "")
+def _build_tls_config(variables: Mapping[str, str]) -> Any:
+    """Return the TLS settings, or False. As for Docker's client, each of the files is optional."""
+    if "DOCKER_TLS_VERIFY" not in variables or variables["DOCKER_HOST"].startswith("unix://"):
+        return False
+    folder = variables["DOCKER_CERT_PATH"]
+    ca, *pair = (os.path.join(folder, f"{name}.pem") for name in ("ca", "cert", "key"))
+    return docker.tls.TLSConfig(
+        client_cert=tuple(pair) if all(map(os.path.isfile, pair)) else None,
+        ca_cert=ca if os.path.isfile(ca) else None,
+        verify=bool(variables["DOCKER_TLS_VERIFY"]),
+    )
+
+
+def _create_api_client(variables: Mapping[str, str]) -> Any:
+    url = variables.get("DOCKER_HOST", LOCAL_SOCKET)
     if not url.startswith("ssh://"):
         _probe_unix_socket(utils.parse_host(url))
-        return docker.APIClient(version=MINIMUM_DOCKER_API_VERSION, **settings)
+        return docker.APIClient(url, MINIMUM_DOCKER_API_VERSION, tls=_build_tls_config(variables))
     # To the SDK, the connection is a Unix socket; its own SSH transport needs another library.
     client = docker.APIClient(LOCAL_SOCKET, MINIMUM_DOCKER_API_VERSION)
     client.mount("http+docker://", SshAdapter(url))

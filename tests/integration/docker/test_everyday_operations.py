@@ -6,7 +6,7 @@ import pytest
 
 from tests.digests import read_baseline
 
-SCENARIOS = ("one-manager", "engine-restarts", "engines-upgraded", "stack-removed")
+SCENARIOS = ("one-manager", "engine-restarts", "engines-upgraded", "stack-removed", "clean-restart")
 
 
 @pytest.mark.parametrize("name", SCENARIOS)

@@ -92,6 +92,7 @@ def build_scenario(case: Case) -> JsonObject:
         "cluster": {
             "engine": "28",
             "managers": case.managers,
+            "leader": "m1",
             "workers": len(case.nodes) - case.managers,
             "node": {"boot": f"{BOOT}s"},
         },

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 
+from simswarm.runner.progress.waits import has_lost_task_to_clean_stop
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.wording import (
@@ -30,14 +31,13 @@ def advise_on_restart_limits(failure: Failure) -> Iterator[Statement]:
         if policy is None or service.is_job or not failure.depends_on(name):
             continue
         exits = forecast_service(spec, scenario).exit_code is not None
+        if has_lost_task_to_clean_stop(failure.run.simulation.view, service):
+            yield "After a clean stop of dockerd, tasks are complete, and `on-failure` skips those."
+            yield from _order_any_condition(failure, service)
         if policy.condition == RestartCondition.NONE:
             if not exits and _has_given_up(service, 0):
                 yield f"The restart condition of {name} is `none`, so Swarm replaces no task."
-                if failure.may_leave_data(service):
-                    yield from postpone_task_change(name, scenario)
-                else:
-                    keys = "`restart_policy: {condition: any}`"
-                    yield Order(f"Set {keys} under `deploy` of ", name, ".")
+                yield from _order_any_condition(failure, service)
             continue
         if not (policy.max_attempts and _has_given_up(service, policy.max_attempts)):
             continue
@@ -52,6 +52,13 @@ def advise_on_restart_limits(failure: Failure) -> Iterator[Statement]:
         # The exits that the audit injects may not use up the attempts within a window.
         elif not policy.window and policy.max_attempts <= MAX_TESTED_ATTEMPTS:
             yield refer_to_audit(scenario)
+
+
+def _order_any_condition(failure: Failure, service: ServiceFacts) -> Iterator[Statement]:
+    if failure.may_leave_data(service):
+        yield from postpone_task_change(service.name, failure.run.scenario)
+    else:
+        yield Order("Set `restart_policy: {condition: any}` under `deploy` of ", service.name, ".")
 
 
 def _has_given_up(service: ServiceFacts, max_attempts: int) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator
 from typing import Any
 from urllib.parse import urlencode
 
@@ -15,7 +15,9 @@ from simswarm.worlds.live.guest.boot import ENGINE_SOCKET
 MAX_LINE_BYTES = 16 * 1024 * 1024
 
 
-async def stream(method: str, path: str, body: bytes = b"", /, **query: str) -> AsyncIterator[Any]:
+async def stream(
+    method: str, path: str, body: bytes = b"", /, **query: str
+) -> AsyncGenerator[Any, None]:
     """Send a request, and yield the JSON values in the response as they arrive.
 
     Raises:

@@ -97,11 +97,23 @@ class Watcher:
         self._swarm_views: dict[str, SwarmView] = {}
         self._since = 0
         """The wall-clock time from which to resume the engine's event stream."""
+        self._stream: asyncio.Timeout | None = None
+        """The scope in which the event stream is read; its expiry closes the stream."""
+        self._is_engine_stopping = False
 
     def find_process(self, task: str) -> Path | None:
         """Return the `/proc` directory of a task's init process, or None if it is not running."""
         container = self.running.get(task)
         return container.process if container is not None and container.pid else None
+
+    def on_engine_stopping(self) -> None:
+        """Close the event stream as soon as no container runs.
+
+        An open stream keeps Engine 28 alive for 5 s, in which it would remove its containers.
+        """
+        self._is_engine_stopping = True
+        if self._stream is not None and not self.running:
+            self._stream.reschedule(0)
 
     # ── commands ─────────────────────────────────────────────────────────────────────────────
 
@@ -139,7 +151,9 @@ class Watcher:
         """Process the engine's events indefinitely, reconnecting after each restart."""
         while True:
             boot = self._power.boot
-            if boot is not None and "engine" in boot.programs:
+            if boot is None or "engine" not in boot.programs:
+                self._is_engine_stopping = False
+            elif not self._is_engine_stopping:
                 with contextlib.suppress(OSError, InvalidSpec):  # dockerd is starting or stopping.
                     await self._follow_engine_events(boot)
             if boot is not self._power.boot or boot is None:
@@ -155,9 +169,16 @@ class Watcher:
                 self._on_container_died(container.config.task, state.get("ExitCode", LOST), None)
         since = f"{self._since // SECOND or 1}.{self._since % SECOND:09d}"
         filters = json.dumps({"type": ["container"]})
-        async for event in engine_api.stream("GET", "/events", since=since, filters=filters):
-            await self._on_engine_event(boot, event)
-            self._since = event["timeNano"] + 1
+        events = engine_api.stream("GET", "/events", since=since, filters=filters)
+        try:
+            async with contextlib.aclosing(events), asyncio.timeout(None) as self._stream:
+                async for event in events:
+                    await self._on_engine_event(boot, event)
+                    self._since = event["timeNano"] + 1
+                    if self._is_engine_stopping and not self.running:
+                        break
+        finally:
+            self._stream = None
 
     async def _on_engine_event(self, boot: Boot, event: Mapping[str, Any]) -> None:
         action = event["Action"]
