@@ -13,6 +13,7 @@ from simswarm.cli.app import run as cli
 from simswarm.files.problems import ScenarioErrors
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import load_locked
+from simswarm.scenario.loading.write import format_locked_scenario
 
 pytestmark = pytest.mark.slow
 
@@ -62,6 +63,30 @@ def test_a_short_name_is_refused_with_the_full_one(reference):
     with pytest.raises(ScenarioErrors) as errors:
         simswarm.load_scenario(GATE | reference)
     assert "shop_api" in errors.value.problems[0].hint
+
+
+@pytest.mark.parametrize(
+    "release",
+    [
+        {"docker": {"command": "stack deploy -c api.yml shop", "env": {"TAG": "2"}}},
+        {"deploy": {"shop": "api.yml"}},
+    ],
+)
+def test_a_setting_of_the_stack_also_applies_to_its_release(release):
+    scenario = GATE | {"stack": {"shop": "api.yml"}, "events": [{"at": "5s", **release}]}
+    path = "stack.shop.services.api.deploy.replicas"
+    assert simswarm.run(scenario, set={path: 3}).result["services"]["shop_api"]["replicas"] == 3
+    locked = format_locked_scenario(simswarm.load_scenario(scenario))  # as a sweep applies it
+    varied = simswarm.load_scenario(locked, {path: 3})
+    assert varied.events[0].action.stack.services[0].mode.replicas == 3
+
+
+def test_a_release_by_a_variable_that_the_stack_ignores_does_not_pass():
+    release = {"command": "stack deploy -c api.yml shop", "env": {"VERSION": "2"}}
+    events = [{"at": "5s", "docker": release}]
+    run = simswarm.run(GATE | {"stack": {"shop": "api.yml"}, "events": events})
+    assert run.verdict == "undecided"
+    assert "VERSION" in run.unmet_premises[0].message
 
 
 SERVICES = st.fixed_dictionaries(
