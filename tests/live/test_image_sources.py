@@ -85,6 +85,13 @@ def test_the_local_image_wins_over_stale_ones(engines, contexts):
     assert find(*contexts).describe() == "new from the local engine"
 
 
+def test_an_exposed_port_without_a_protocol_is_a_tcp_port(engines):
+    engines["default"].build("new")
+    exposed = dict.fromkeys(("80/tcp", "8080", "53/udp", "7000-7010/tcp"))
+    engines["default"].image["Config"] = {"ExposedPorts": exposed}
+    assert find().ports == (80, 8080)
+
+
 def test_other_machines_supply_an_image_only_if_they_agree(engines):
     assert find("a", "b") is None
     engines["b"].build("one")
