@@ -48,6 +48,7 @@ from simswarm.swarm.wire.control import (
     ListNodes,
     NodeList,
     NodeResult,
+    RestoreService,
     Result,
     UpdateNode,
 )
@@ -282,6 +283,10 @@ class SwarmBootstrap:
                 self._world.observe(node, VolumeExisted(volume=volume))
                 if isinstance(host := self._world.hosts.get(node), Host):
                     host.engine.volumes[volume] = LocalVolume(volume, host.wall(self._world.now))
+
+    def restore(self, request: RestoreService) -> None:
+        """Put a service's tasks on given nodes."""
+        self._send_request_to_machines((self.first,), "service update", request)
 
     def _join_machines(self) -> None:
         """Run `swarm init` on the first manager and `swarm join` on all other machines."""

@@ -4,7 +4,7 @@
 
 Names are loaded when they are first used, because they need hypothesis or the extra `serve`.
 
-Reading order: `plugin` (the fixtures), `cluster` (a swarm that a test controls), `failures` (the
+Reading order: `hooks` (the fixtures), `cluster` (a swarm that a test controls), `failures` (the
 report of a failed test), `drawn_faults`, `strategies`, `raft_examples` and `raft_failures`
 (hypothesis). `docker_swarm` is a swarm behind the Engine API.
 """

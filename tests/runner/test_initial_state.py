@@ -72,3 +72,25 @@ def test_an_uneven_placement_in_a_copy_is_not_blamed_on_the_scheduler(seed):
     rest = "begin: converged\ncopy: {services: {web: {tasks: [m1, w2, m1]}}}"
     run = simswarm.run(build_scenario(rest=rest), seed=seed)
     assert list_task_nodes(run) == ["m1", "m1", "w2"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("nodes", [["w1", "w1"], ["w2", "m1"], ["w1", "w2", "w2"]])
+def test_a_task_that_exits_before_time_0_still_begins_on_its_listed_node(nodes, seed):
+    text = f"""simswarm: 1
+begin: converged
+until: 1s
+cluster: {{managers: 1, workers: 2}}
+stack:
+  services:
+    db: {{image: 'db:1', healthcheck: {{test: check, interval: 10s}}}}
+    web: {{image: 'web:1', deploy: {{replicas: {len(nodes)}}}}}
+applications: {{web: {{needs: {{db: exit}}}}}}
+copy: {{services: {{web: {{tasks: {nodes}}}}}}}
+"""
+    run = simswarm.run(text, seed=seed)
+    tasks = run.result["services"]["web"]["tasks"]
+    assert run.verdict == "pass"
+    assert any(task["state"] == "failed" for task in tasks)
+    assert sorted(task["node"] for task in tasks if task["state"] == "running") == sorted(nodes)

@@ -66,6 +66,25 @@ NEVER_RESTARTS = Case(
     deploy="{replicas: 3, restart_policy: {condition: none}, "
     "placement: {constraints: [node.role == worker]}}",
 )
+ON_WORKERS = "placement: {constraints: [node.role == worker]"
+DEFECTS_ON_WORKERS = [
+    ("pinned", "NotConverged.*constraints", "{placement: {constraints: [node.hostname == w2]}}"),
+    (
+        "never restarted",
+        "NotConverged.*Swarm doesn't restart it",
+        "{restart_policy: {condition: none}, " + ON_WORKERS + "}}",
+    ),
+    (
+        "restarted late",
+        "NotConverged.*restart delay",
+        "{restart_policy: {delay: 3m}, " + ON_WORKERS + "}}",
+    ),
+    (
+        "no spare node",
+        "NotConverged.*max replicas",
+        "{replicas: 2, " + ON_WORKERS + ", max_replicas_per_node: 1}}",
+    ),
+]
 CASES = [
     *(
         Case(
@@ -100,18 +119,22 @@ CASES = [
     ),
     Case(
         TESTING,
-        "test_web_recovers_from_a_failover",
+        "test_web_recovers_without_any_one_node",
         "the quorum is lost",
         "NotConverged.*leader",
         code=("managers=3, workers=2, seeds=2", "managers=2, workers=3, seeds=2"),
     ),
     Case(
         TESTING,
-        "test_web_recovers_from_a_failover",
+        "test_web_recovers_without_any_one_node",
         "tasks on managers never restart",
         "NotConverged.*web 2/3",
         deploy="{replicas: 3, restart_policy: {condition: none}, "
         "placement: {constraints: [node.role == manager]}}",
+    ),
+    *(
+        Case(TESTING, "test_web_recovers_without_any_one_node", change, failure, deploy=deploy)
+        for change, failure, deploy in DEFECTS_ON_WORKERS
     ),
     NEVER_RESTARTS,
     Case(
@@ -127,6 +150,18 @@ CASES = [
         "one replica",
         "assert 0 >= 1",
         deploy="{replicas: 1}",
+    ),
+    Case(
+        TESTING,
+        "test_web_survives_one_crash_at_a_time",
+        "a release stops all replicas at once, inside advance",
+        "assert 0 >= 1",
+        code=(
+            "self.swarm.crash(node)",
+            'self.swarm.docker("service update -d --force web")\n'
+            '            self.swarm.advance("60s")',
+        ),
+        deploy="{replicas: 3, update_config: {parallelism: 0}, " + ON_WORKERS + "}}",
     ),
     Case(
         SERVE,

@@ -18,9 +18,9 @@ from simswarm.cli.app import run as run_cli
 from simswarm.hunt.planfile import Finding, write
 from simswarm.hunt.raft.plan import Plan
 from simswarm.runner.results.bundle import Bundle
+from simswarm.testing.hooks import _get_marker_arguments as marked
 from simswarm.testing.items import _parse_seeds as seeds_of
 from simswarm.testing.items import _read_pytest_settings as settings_of
-from simswarm.testing.plugin import _get_marker_arguments as marked
 from tests.seed_scenarios import LUCKY, SWARM, UNLUCKY_SEED, build_scenario
 
 PLAIN = """
@@ -217,13 +217,15 @@ def test_the_plugin_is_installed():
 
 def test_tests_without_a_swarm_import_nothing_heavy():
     code = (
-        "import sys, pytest; before = set(sys.modules); import simswarm.testing.plugin;"
+        "import sys, pytest; before = set(sys.modules); "
+        "import simswarm.testing.plugin, simswarm.testing.hooks;"
         "print(*sorted(name for name in set(sys.modules) - before))"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.split() == [
         "simswarm",
         "simswarm.testing",
+        "simswarm.testing.hooks",
         "simswarm.testing.plugin",
     ]
 

@@ -66,8 +66,8 @@ def find_end_of_first_deploy(scenario: Scenario) -> Instant:
     return max((at for at in times if scenario.until is None or at < scenario.until), default=0)
 
 
-def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, bool]:
-    """Return the name of each expectation of recovery, and whether a hunt can require it.
+def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, str]:
+    """Return the name of each expectation of recovery, with the reason why it fails or else "".
 
     Args:
         scenario: The scenario without random faults.
@@ -77,20 +77,21 @@ def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, bool
     candidates = _build_expectations(scenario, services, outcome.at, 0, FAULT_FREE_LIMIT)
     names = [entry["name"] for entry in candidates if services or "converged" not in entry]
     if outcome.failure is not None:  # A violated invariant is a finding, and proves nothing here.
-        return dict.fromkeys(names, True)
-    is_met = dict.fromkeys(names, False)
+        return dict.fromkeys(names, "")
+    reasons = {}
     for delay in (*EARLY_DELAYS, FAULT_FREE_LIMIT):
         recovery = _run_recovery(scenario, services, outcome.at, names, delay, FAULT_FREE_LIMIT)
-        verdicts = recovery.verdicts
-        is_met |= {name: verdicts.get(name) == "pass" for name in names}
+        reasons |= dict.fromkeys(names, "the run broke off")
+        for result in recovery.outcome.run.expectations if recovery.outcome.run else ():
+            reasons[result.name] = "" if result.verdict == "pass" else result.message
         names = _list_failed_flows(recovery)
         if not names:
             break
     # Either all services converge together, or each service is a requirement of its own.
-    redundant = map(_name_convergence, services) if is_met.get(CONVERGED) else [CONVERGED]
+    redundant = map(_name_convergence, services) if reasons.get(CONVERGED) == "" else [CONVERGED]
     for name in redundant:
-        is_met.pop(name, None)
-    return is_met
+        reasons.pop(name, None)
+    return reasons
 
 
 def check_recovery(

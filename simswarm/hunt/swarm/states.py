@@ -18,18 +18,15 @@ from simswarm.swarm.base.trace.gossip import MemberStateChanged
 from simswarm.swarm.base.trace.nodes import SessionChanged
 from simswarm.swarm.base.trace.record import TraceRecord
 
-FaultState: TypeAlias = Literal[
-    "leader changed",
-    "node went down",
-    "node came back",
-    "session closed",
-    "member suspected",
-    "suspicion refuted",
-    "member declared dead",
-    "dead member returned",
+NodeState: TypeAlias = Literal[
+    "leader changed", "node went down", "node came back", "session closed"
 ]
 """States that random faults can cause in any scenario."""
-FAULT_STATES: tuple[FaultState, ...] = get_args(FaultState)
+GossipState: TypeAlias = Literal[
+    "member suspected", "suspicion refuted", "member declared dead", "dead member returned"
+]
+NODE_STATES: tuple[NodeState, ...] = get_args(NodeState)
+FAULT_STATES: tuple[NodeState | GossipState, ...] = (*NODE_STATES, *get_args(GossipState))
 
 
 def find_reached_states(trace: Iterable[TraceRecord]) -> list[str]:
@@ -38,7 +35,7 @@ def find_reached_states(trace: Iterable[TraceRecord]) -> list[str]:
     return [state for state in FAULT_STATES if state in reached]
 
 
-def _identify_state(record: TraceRecord) -> FaultState | None:
+def _identify_state(record: TraceRecord) -> NodeState | GossipState | None:
     match record:
         case RaftRoleChanged(role="leader"):
             return "leader changed"

@@ -30,6 +30,11 @@ def _rank_wait(wait: Wait) -> tuple[int, ...]:
     return not wait.quirks, wait.phase, *place
 
 
+def join_waits(waits: Iterable[Wait]) -> str:
+    """Return the words that follow "waits for"."""
+    return "; and for ".join(filter(None, map(Wait.describe, waits)))
+
+
 def add_waits(
     outcome: ExpectationResult, waits: Sequence[Wait], *, summary: str | None = None
 ) -> ExpectationResult:
@@ -42,7 +47,7 @@ def add_waits(
     """
     if outcome.verdict != "fail" or not waits:
         return outcome
-    subjects = "; and for ".join(filter(None, map(Wait.describe, waits)))
+    subjects = join_waits(waits)
     if outcome.measured is not None:
         message = f"{outcome.message}; missed while waiting for {subjects}"
     elif summary is not None:

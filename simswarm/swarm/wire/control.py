@@ -48,7 +48,7 @@ class CreateService(Value, frozen=True, tag=40):
 
 
 class RestoreService(Value, frozen=True, tag=56):
-    """Create a service and choose the nodes of its first tasks. Response: `ServiceResult`.
+    """Create a service if necessary, and choose the nodes of its tasks. Response: `ServiceResult`.
 
     Docker has no such request. It recreates the task placement of a real swarm in a simulation.
     """

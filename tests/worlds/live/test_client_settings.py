@@ -134,6 +134,7 @@ def test_a_certificate_path_alone_does_not_turn_tls_on(config, monkeypatch):
             assert client.api_version == "1.41"
 
 
+@pytest.mark.filterwarnings("ignore:docker-credential-uninstalled not installed")
 @pytest.mark.parametrize(
     "settings",
     [{}, {"credsStore": "uninstalled"}, {"credHelpers": {"registry.example": "expired"}}],

@@ -196,9 +196,9 @@ class ControlApi:
                 id = new_id(self._entropy)
                 validate_service_spec(spec)
                 return partial(services.create_service, spec, id)
-            case control.RestoreService(spec, places):
+            case control.RestoreService(spec):
                 create = self._build_operation(control.CreateService(spec))
-                return partial(services.restore_service, create, places, self._entropy)
+                return partial(services.restore_service, create, request, self._entropy)
             case control.UpdateService(id, version, spec):
                 if request.check_networks:
                     networks.check_networks_exist(self._store, spec)

@@ -12,7 +12,7 @@ checkPortConflicts).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import (
@@ -31,11 +31,20 @@ from simswarm.swarm.manager.controlapi.secrets_configs import check_references
 from simswarm.swarm.manager.controlapi.validation import is_job_spec
 from simswarm.swarm.manager.orchestrator.tasks import can_node_keep_tasks, new_task
 from simswarm.swarm.model.constraints import satisfies
-from simswarm.swarm.model.objects import JobStatus, Node, Service, UpdateState, UpdateStatus
+from simswarm.swarm.model.objects import (
+    JobStatus,
+    Node,
+    Service,
+    Task,
+    TaskState,
+    UpdateState,
+    UpdateStatus,
+)
 from simswarm.swarm.model.specs import Replicated, ServiceSpec
-from simswarm.swarm.store import Tx, by_name
+from simswarm.swarm.store import Tx, by_name, by_slot
 from simswarm.swarm.wire.control import (
     Removed,
+    RestoreService,
     Result,
     ServiceResult,
     UpdateService,
@@ -87,21 +96,24 @@ def create_service(spec: ServiceSpec, id: str, tx: Tx) -> ServiceResult:
 
 
 def restore_service(
-    create: Callable[[Tx], Result], places: Sequence[tuple[int, str]], entropy: Entropy, tx: Tx
+    create: Callable[[Tx], Result], request: RestoreService, entropy: Entropy, tx: Tx
 ) -> ServiceResult:
-    """Create a service and, in the same write, tasks that are preassigned to nodes.
+    """Create a service unless it exists, and give slots new tasks that are preassigned to nodes.
 
-    `places` lists (slot, node id) pairs. The scheduler confirms these tasks like those of global
-    services. Slots whose node is ineligible, and services that aren't replicated, are left to the
-    orchestrator.
+    The scheduler confirms these tasks like those of global services. Slots whose node is
+    ineligible, and services that aren't replicated, are left to the orchestrator.
     """
-    result = create(tx)
+    existing = tx.find(Service, by_name(request.spec.name))
+    result = ServiceResult(existing[0]) if existing else create(tx)
     assert isinstance(result, ServiceResult)
     spec = result.service.spec
     replicas = spec.mode.replicas if isinstance(spec.mode, Replicated) else 0
-    for slot, node_id in places[:replicas]:
+    for slot, node_id in request.places[:replicas]:
         node = tx.get(Node, node_id)
         if node and can_node_keep_tasks(node) and satisfies(spec.task.placement.constraints, node):
+            for task in tx.find(Task, by_slot(result.service.id, slot)):
+                if task.desired_state <= TaskState.RUNNING:
+                    tx.update(replace(task, desired_state=TaskState.SHUTDOWN))
             tx.create(new_task(tx, result.service, entropy, slot=slot, node_id=node_id))
     return result
 

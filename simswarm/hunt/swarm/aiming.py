@@ -1,0 +1,82 @@
+"""Aims a counterexample's faults at the failing service, so that it works as a regression test.
+
+    crash: w1, seed: 7   ──>   crash: random(running(db))
+
+A node's name fits only one placement, and any edit of the stack may move the task. Tasks also move
+with the seed, so a target that fails with every seed has hit the cause, and needs no seed.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable
+
+from simswarm.hunt.swarm.failures import Failure, RunOutcome
+from simswarm.hunt.swarm.simplifications import FAULTS, ScenarioShrinker
+from simswarm.runner.seeds import SEEDS
+from simswarm.scenario.loading.load import load_locked
+from simswarm.scenario.loading.write import format_scenario_data
+from simswarm.scenario.model import Event, Scenario
+from simswarm.swarm.base.errors import SimswarmError
+
+
+def aim_faults(
+    shrinker: ScenarioShrinker, failure: Failure, is_drawn: Callable[[Event], bool]
+) -> None:
+    """Replace the nodes that the drawn faults of `shrinker.best` name, if the failure stays."""
+    scenario = shrinker.best
+    hit = _find_hit_nodes(scenario, is_drawn)
+    if failure.kind != "expectation" or not hit:
+        return
+
+    def reproduce(target: str, seed: int | None) -> tuple[Scenario, RunOutcome] | None:
+        aimed = None if shrinker.is_past_deadline else _aim(scenario, hit, target, seed)
+        return aimed and shrinker.play(aimed)
+
+    failure = shrinker.result.find_matching_failure(failure)
+    words = re.findall(r"[\w-]+", f"{failure.name} {failure.message}")
+    targets = {name: f"random(running({name}))" for name in shrinker.result.services}
+    failing = [target for name, target in targets.items() if name in words]
+    leader = ["leader"] if set(hit.values()) <= set(scenario.cluster.manager_names) else []
+    kept = None
+    # The other services come last: the failing one may depend on them.
+    for target in dict.fromkeys((*failing, *leader, *targets.values())):
+        if not (found := reproduce(target, scenario.seed)):
+            continue
+        if all(reproduce(target, seed) for seed in SEEDS[1:]) and (
+            unseeded := reproduce(target, None)
+        ):
+            kept = unseeded
+            break
+        # Several random choices may have agreed only by chance.
+        if kept is None and target in failing and len(hit) == 1:
+            kept = found
+    if kept is not None:
+        shrinker.best, shrinker.result = kept
+
+
+def _find_hit_nodes(scenario: Scenario, is_drawn: Callable[[Event], bool]) -> dict[int, str]:
+    """Return the position and the node of each drawn fault or drain that names exactly one node."""
+    nodes = [machine.name for machine in scenario.cluster.machines]
+    hit = {}
+    for position, event in enumerate(scenario.events):
+        if is_drawn(event) and event.verb in (*FAULTS, "drain"):
+            action = json.dumps(event.model_dump(exclude_none=True)[event.verb])
+            named = [node for node in nodes if f'"{node}"' in action]
+            if len(named) == 1:
+                hit[position] = named[0]
+    return hit
+
+
+def _aim(scenario: Scenario, hit: dict[int, str], target: str, seed: int | None) -> Scenario | None:
+    """Return the scenario with another target and seed, or None if a fault refuses that target."""
+    data = scenario.model_dump(exclude_none=True, exclude_defaults=True)
+    for position, node in hit.items():
+        event, verb = data["events"][position], scenario.events[position].verb
+        event[verb] = json.loads(json.dumps(event[verb]).replace(f'"{node}"', f'"{target}"'))
+    data.pop("seed", None)
+    try:
+        return load_locked(format_scenario_data(data if seed is None else data | {"seed": seed}))
+    except SimswarmError:
+        return None
