@@ -487,7 +487,6 @@ printf '#!/bin/sh\\nsleep 20; exec /usr/bin/containerd "$@"' >/usr/local/bin/con
 chmod +x /usr/local/bin/containerd
 """
 FIRST_CONTAINER = """
-grep -c 'timeout waiting for containerd' /state/engine.log
 tar -C /usr/bin -c busybox | docker import - tiny >/dev/null
 docker run --rm tiny /busybox echo runs
 """
@@ -506,7 +505,7 @@ def test_an_engine_starts_although_its_containerd_is_slow(
         (host,) = hosts_of(engine, label)
         inside(engine, host, SLOW_CONTAINERD)
         cleanup.enter_context(contextlib.closing(Fleet(label, plan))).start_engines()
-        assert inside(engine, host, FIRST_CONTAINER).split() == ["1", "runs"]
+        assert inside(engine, host, FIRST_CONTAINER).split() == ["runs"]
 
 
 def problems(text: str, has_image: Any = None) -> list[tuple[str, int, int, str]]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 import simswarm
 from tests.oracles.runner import run_checked
 
@@ -60,18 +62,23 @@ until: 91s
     ]
 
 
-def test_a_task_runs_again_after_a_graceful_stop_if_no_manager_heard_of_its_start():
-    done = run_checked("""
+@pytest.mark.parametrize(("network", "runs_again"), [("", True), ("--network data", False)])
+def test_after_a_clean_stop_a_task_whose_start_no_manager_heard_of_runs_again_unless_it_was_kept(
+    network, runs_again
+):
+    # On Engine 28.5.2, the task on a network was complete afterwards, and was replaced.
+    done = run_checked(f"""
 simswarm: 1
-cluster: {managers: 1, workers: 1}
-images: {"db:1": {pull: 2s}}
-stack: {services: {db: {image: "db:1", deploy: {placement: {constraints: [node.role==worker]}}}}}
+cluster: {{managers: 1, workers: 1}}
+images: {{"db:1": {{pull: 2s}}}}
 events:
-  - {at: 1s, crash: {target: m1, lose: nothing}, for: 5s}
-  - {at: 4s, crash: {target: w1, graceful: true}, for: 2s}
-until: 10s
+  - {{at: 0s, docker: network create -d overlay data}}
+  - {{at: 100ms, docker: "service create -d --constraint node.role==worker {network} db:1"}}
+  - {{at: 1s, crash: {{target: m1, lose: nothing}}, for: 5s}}
+  - {{at: 4s, crash: {{target: w1, graceful: true}}, for: 2s}}
+until: 20s
 """)
     actions = done.trace.records("engine.container")
     first, second = (action.get("task") for action in actions if action.get("action") == "start")
-    assert first == second
+    assert (first == second) == runs_again
     assert done.verdict == "pass"
