@@ -32,7 +32,7 @@ def aim_faults(
 
     def reproduce(target: str, seed: int | None) -> tuple[Scenario, RunOutcome] | None:
         aimed = None if shrinker.is_past_deadline else _aim(scenario, hit, target, seed)
-        return aimed and shrinker.play(aimed)
+        return None if aimed is None else shrinker.play(aimed)
 
     failure = shrinker.result.find_matching_failure(failure)
     words = re.findall(r"[\w-]+", f"{failure.name} {failure.message}")

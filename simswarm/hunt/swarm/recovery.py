@@ -78,7 +78,7 @@ def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, str]
     names = [entry["name"] for entry in candidates if services or "converged" not in entry]
     if outcome.failure is not None:  # A violated invariant is a finding, and proves nothing here.
         return dict.fromkeys(names, "")
-    reasons = {}
+    reasons: dict[str, str] = {}
     for delay in (*EARLY_DELAYS, FAULT_FREE_LIMIT):
         recovery = _run_recovery(scenario, services, outcome.at, names, delay, FAULT_FREE_LIMIT)
         reasons |= dict.fromkeys(names, "the run broke off")
