@@ -141,6 +141,10 @@ def main() -> None:
         table = simswarm.sweep("outage.yaml", seeds=10, grid={heartbeat: ["1s", "3s", "5s"]})
         save(render(table.plot("converged", kind="phases").figure), "convergence.png")
         save(render(table.plot("converged", by=heartbeat).figure), "convergence-by-heartbeat.png")
+        write_examples(ROOT / "docs" / "how-to" / "sweep.md", Path())
+        save(render(simswarm.sweep("capacity.yaml").plot(kind="grid").figure), "capacity.png")
+        tradeoff = simswarm.sweep("release.yaml").plot(["update", "availability"], kind="tradeoff")
+        save(render(tradeoff.figure), "tradeoff.png")
         browser = next(filter(None, map(shutil.which, BROWSERS)), None)
         if browser is None:
             print("the screenshots are kept as they are: install chromium to draw them")

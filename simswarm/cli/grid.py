@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -13,6 +13,7 @@ from simswarm.cli.exits import InvalidUsage
 
 if TYPE_CHECKING:
     from simswarm.scenario.model import Scenario
+    from simswarm.sweeps.job import Cell
 
 GRID = Annotated[
     list[str] | None,
@@ -27,18 +28,13 @@ _PUNCTUATION = re.compile(r""""[^"]*"|'[^']*'|[][{},]""")
 _INTEGER_RANGE = re.compile(r"\d+\.\.\d+")
 
 
-def read_grid(options: Sequence[str], scenario: Scenario) -> dict[str, list[str]]:
+def read_grid(options: Sequence[str]) -> dict[str, list[str]]:
     """Parse the `--grid` options into a mapping from each setting's path to its values.
 
     The values are in `--set` syntax.
 
-    Args:
-        options: The arguments of all `--grid` options.
-        scenario: The scenario whose settings are varied.
-
     Raises:
         InvalidUsage: an option is malformed, or a path or value is given twice.
-        ScenarioError: the scenario doesn't accept a path or value.
     """
     grid: dict[str, list[str]] = {}
     for option in options:
@@ -52,7 +48,7 @@ def read_grid(options: Sequence[str], scenario: Scenario) -> dict[str, list[str]
             raise InvalidUsage(f"--grid {path}: a value is empty; {_EXPECTED}")
         if len(set(grid[path])) < len(grid[path]):
             raise InvalidUsage(f"--grid {path}: a value is given twice; list each value once")
-    _validate_grid_combinations(_omit_function(grid, scenario), scenario)
+    _parse_values(grid)
     return grid
 
 
@@ -82,45 +78,48 @@ def _split_values(text: str) -> list[str]:
     return [*values, text[start:].strip()]
 
 
-def _validate_grid_combinations(grid: dict[str, list[str]], scenario: Scenario) -> None:
-    """Validate every combination of grid values by loading the scenario with it.
+def _parse_values(grid: dict[str, list[str]]) -> dict[str, list[Any]]:
+    from simswarm.scenario.text.settings import SettingPathError, parse_setting
 
-    This lets errors name the offending `--grid` value.
-    """
-    from simswarm.files.problems import ScenarioErrors
-    from simswarm.scenario.loading.load import load_locked_with_overrides
-    from simswarm.scenario.loading.write import format_locked_scenario
-    from simswarm.scenario.text.settings import FlagValue, SettingPathError, parse_setting
-    from simswarm.sweeps.job import attribute_errors_to_cell, expand_grid
-    from simswarm.sweeps.sweep import check_run_count
-
-    check_run_count(grid, seed_count=1)
-    text = format_locked_scenario(scenario)
-    folder = Path()
     try:
-        parsed = {
+        return {
             path: [parse_setting(f"{path}={value}")[1] for value in values]
             for path, values in grid.items()
         }
     except SettingPathError as error:
         raise InvalidUsage(f"--grid: {error.message} ({error.hint})") from None
-    for cell in expand_grid(grid):
-        settings = {
-            path: FlagValue(cell.settings[path], "--grid", f"{path}={value}")
-            for path, value in cell.values
-        }
-        try:
-            with attribute_errors_to_cell(scenario, cell):
-                load_locked_with_overrides(text, settings, folder)
-        except ScenarioErrors:
-            for path, value in cell.values:
-                if _INTEGER_RANGE.fullmatch(value):
-                    raise InvalidUsage(
-                        f"--grid {path}={value}: a grid doesn't expand ranges; "
-                        "list the values, such as 2,3,4 for 2..4"
-                    ) from None
-            raise
-    # Grids have additional rules: a secret is refused, because the tables would show it.
-    load_locked_with_overrides(
-        text, {"sweep.grid": FlagValue(parsed, "--grid", ", ".join(grid))}, folder
-    )
+
+
+def raise_error_of_option(cell: Cell, scenario: Scenario) -> None:
+    """Load an invalid cell again, so that its error names the offending `--grid` value."""
+    from simswarm.files.problems import ScenarioErrors
+    from simswarm.scenario.loading.load import load_locked_with_overrides
+    from simswarm.scenario.loading.write import format_locked_scenario
+    from simswarm.scenario.text.settings import FlagValue
+    from simswarm.sweeps.job import attribute_errors_to_cell
+
+    settings = {
+        path: FlagValue(cell.settings[path], "--grid", f"{path}={value}")
+        for path, value in cell.options
+    }
+    try:
+        with attribute_errors_to_cell(scenario, cell):
+            load_locked_with_overrides(format_locked_scenario(scenario), settings, Path())
+    except ScenarioErrors:
+        for path, value in cell.values:
+            if _INTEGER_RANGE.fullmatch(value):
+                raise InvalidUsage(
+                    f"--grid {path}={value}: a grid doesn't expand ranges; "
+                    "list the values, such as 2,3,4 for 2..4"
+                ) from None
+        raise
+
+
+def check_grid_as_section(grid: dict[str, list[str]], scenario: Scenario) -> None:
+    """Apply the rules of `sweep.grid`, which refuse a secret because the tables would show it."""
+    from simswarm.scenario.loading.load import load_locked_with_overrides
+    from simswarm.scenario.loading.write import format_locked_scenario
+    from simswarm.scenario.text.settings import FlagValue
+
+    value = FlagValue(_parse_values(_omit_function(grid, scenario)), "--grid", ", ".join(grid))
+    load_locked_with_overrides(format_locked_scenario(scenario), {"sweep.grid": value}, Path())

@@ -206,7 +206,7 @@ def print_outcomes(suite: str, outcomes: Sequence[CiOutcome]) -> None:
     if state.format == "junit":
         put(*format_junit_xml(suite, outcomes).split("\n"))
         return
-    for annotation in format_github_annotations(outcomes):
+    for annotation in format_github_annotations(outcomes, os.environ.get("GITHUB_WORKSPACE", "")):
         # `put` would escape these workflow commands, which are the only intended ones.
         _write_escaped(sys.stdout, escape_for_single_line(annotation))
 

@@ -221,6 +221,8 @@ def create_process_pool(
             f"jobs: expected at most {limit} processes, found {count:,}; "
             f"more than one per core ({cores}) isn't faster"
         )
+    if sys.platform == "win32":
+        count = min(count, 61)  # The limit of `ProcessPoolExecutor` there.
     if fork and sys.platform == "linux" and threading.active_count() == 1:
         pool = ProcessPoolExecutor(count, multiprocessing.get_context("fork"), _init_worker)
         workers = Workers(pool, count)

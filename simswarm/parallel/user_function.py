@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from hashlib import sha256
 from pathlib import PurePath
+from sysconfig import get_python_version
 from types import CodeType, ModuleType
 from typing import Any
 
@@ -37,13 +38,21 @@ class PackedFunction(Value, frozen=True):
     pickled: bytes
     fingerprint: str
     """A hash of the function's code and of the values that it refers to, for journals."""
+    python: str
+    """The version of Python for which the function was compiled, such as `3.13`."""
 
     def load(self) -> Callable[..., Any]:
         """Return a new copy of the function.
 
         Raises:
-            FailedPrecondition: The function needs a package that this process can't import.
+            FailedPrecondition: The function needs a package that this process can't import, or
+                another version of Python.
         """
+        if self.python != (own := get_python_version()):
+            raise FailedPrecondition(
+                f"a worker has Python {own}, but {self.label} needs {self.python}: "
+                "start the workers with the same version of Python"
+            )
         try:
             function: Callable[..., Any] = pickle.loads(self.pickled)
         except Exception as error:
@@ -73,7 +82,7 @@ def pack_function(function: Callable[..., Any], label: str) -> PackedFunction:
             f"{label} can't be sent to a worker process ({error}): "
             "create such objects inside the function"
         ) from error
-    return PackedFunction(label, pickled, sha256(stable).hexdigest())
+    return PackedFunction(label, pickled, sha256(stable).hexdigest(), get_python_version())
 
 
 class PackedStrategy(Value, frozen=True):

@@ -6,7 +6,9 @@ Source: GitHub's documentation, "Workflow commands for GitHub Actions".
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Literal, NamedTuple
 from xml.etree import ElementTree
 
@@ -43,9 +45,13 @@ def format_junit_xml(suite: str, outcomes: Sequence[CiOutcome]) -> str:
     totals["tests"] = str(len(outcomes))
     root = ElementTree.Element("testsuites", totals)
     tests = ElementTree.SubElement(root, "testsuite", totals, name=printable(suite))
+    seen = Counter[str]()
     for outcome in outcomes:
+        seen[outcome.name] += 1
+        # GitLab shows only the first of several tests with the same name.
+        repeat = f" ({seen[outcome.name]})" if seen[outcome.name] > 1 else ""
         case = ElementTree.SubElement(tests, "testcase", classname=printable(suite))
-        case.set("name", printable(outcome.name))
+        case.set("name", printable(outcome.name) + repeat)
         if outcome.place is not None:
             case.attrib |= {"file": printable(outcome.place.file), "line": str(outcome.place.line)}
         message = printable(outcome.message)
@@ -60,17 +66,26 @@ def format_junit_xml(suite: str, outcomes: Sequence[CiOutcome]) -> str:
     return re.sub(r"\n(?! *<)", "&#10;", ElementTree.tostring(root).decode("ascii"))
 
 
-def format_github_annotations(outcomes: Sequence[CiOutcome]) -> Iterator[str]:
-    """Yield a GitHub Actions annotation for each failure, undecided result, warning and notice."""
+def format_github_annotations(outcomes: Sequence[CiOutcome], workspace: str = "") -> Iterator[str]:
+    """Yield a GitHub Actions annotation for each failure, undecided result, warning and notice.
+
+    GitHub expects paths that are relative to `workspace`, whatever the step's directory is.
+    """
     for outcome in outcomes:
         if outcome.status in _LEVELS:
             properties: dict[str, object] = {}
             if outcome.place is not None:
-                properties = {"file": outcome.place.file, "line": outcome.place.line}
+                file = _make_relative(outcome.place.file, workspace)
+                properties = {"file": file, "line": outcome.place.line}
             properties["title"] = outcome.name
             pairs = (f"{key}={_escape_github_property(value)}" for key, value in properties.items())
             escaped_message = _escape_github_message(outcome.message)
             yield f"::{_LEVELS[outcome.status]} {','.join(pairs)}::{escaped_message}"
+
+
+def _make_relative(file: str, workspace: str) -> str:
+    path, root = Path(file).resolve(), Path(workspace).resolve()
+    return path.relative_to(root).as_posix() if workspace and path.is_relative_to(root) else file
 
 
 def _escape_github_message(text: str) -> str:

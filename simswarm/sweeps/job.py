@@ -131,6 +131,8 @@ def run_job(job: Job) -> list[Row]:
                 row["not_passed"] = "; ".join(names)
                 row["checks_not_passed"] = names
             row["checks"] = [list(check) for check in list_checks(run)]
+            if result["verdict"] != "pass":
+                row["run_hints"] = [note.message for note in run.remarks if note.effect == "hint"]
             row["assumed"] = [list(astuple(assumption)) for assumption in run.assumptions]
             if notes := describe_run(run):
                 row["notes"] = notes

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from math import prod
 
 from simswarm.report.plots.figure import COLOURS, DASHES, LineStyles
 from simswarm.runner.results.journal import Row
 
+MAX_CELLS_NAMED = 8
 MIN_NAME_LENGTH = 4
 """A shorter key, such as `at`, `for` or an index, means nothing without the key before it."""
 
@@ -32,15 +34,44 @@ def name_settings(grid: Sequence[str]) -> dict[str, str]:
     return names if len(set(names.values())) == len(grid) else endings
 
 
+def list_values(rows: Iterable[Row], path: str) -> list[str]:
+    """Return the distinct values of a setting, in the order of the rows."""
+    return list(dict.fromkeys(str(row[path]) for row in rows))
+
+
+def join_alternatives(values: Sequence[str]) -> str:
+    """Return a list such as `1, 2 or 3`."""
+    return " or ".join(filter(None, (", ".join(values[:-1]), values[-1])))
+
+
+def describe_cells(cells: Sequence[Row], all_cells: Sequence[Row], names: Mapping[str, str]) -> str:
+    """Return the words for some cells, such as `with workers=0 or 1`, or `of every cell`.
+
+    Args:
+        cells: A run of each of these cells, with its grid values.
+        all_cells: A run of each cell of the sweep.
+        names: The name of each grid path.
+    """
+    if len(cells) == len(all_cells):
+        return "of every cell"
+    values = {path: list_values(cells, path) for path in names}
+    if len(cells) > 1 and len(cells) == prod(map(len, values.values())):
+        limited = (path for path in names if values[path] != list_values(all_cells, path))
+        settings = (f"{names[path]}={join_alternatives(values[path])}" for path in limited)
+        return f"of each cell with {' and '.join(settings)}"
+    labels = [", ".join(f"{names[path]}={cell[path]}" for path in names) for cell in cells]
+    if len(labels) > MAX_CELLS_NAMED + 1:
+        labels[MAX_CELLS_NAMED:] = [f"{len(labels) - MAX_CELLS_NAMED:,} more cells"]
+    return f"with {' and with '.join(labels)}"
+
+
 def choose_line_styles(groups: Mapping[str, Sequence[Row]], paths: Sequence[str]) -> LineStyles:
     """Let the colour show the first of two settings, and the dashes the second.
 
     The settings swap if only then each curve has its own style. The result is empty unless exactly
     two of the paths vary, with few enough values.
     """
-    values = {
-        path: list(dict.fromkeys(rows[0][path] for rows in groups.values())) for path in paths
-    }
+    values = {path: list_values((rows[0] for rows in groups.values()), path) for path in paths}
     varied = [path for path in paths if len(values[path]) > 1]
     if len(varied) != 2:
         return {}

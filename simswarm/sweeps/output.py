@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import zip_longest
 from textwrap import wrap
 
@@ -19,7 +19,7 @@ from simswarm.report.pipeline import CiOutcome, Status
 from simswarm.report.plots.sample import Sample, build_censoring_notes, format_bound
 from simswarm.swarm.base.words import plural
 from simswarm.sweeps.checks import CheckResult
-from simswarm.sweeps.job import COUNTS
+from simswarm.sweeps.job import COUNTS, Cell
 from simswarm.sweeps.labels import shorten_path
 from simswarm.sweeps.sweep import CellSummary
 
@@ -81,8 +81,15 @@ def format_table(summaries: Sequence[CellSummary], width: int) -> list[str]:
     return lines
 
 
-def build_outcomes(summaries: Sequence[CellSummary]) -> Iterator[CiOutcome]:
-    """Yield a test case for each cell and check. It passes only if it passed with every seed."""
+def build_outcomes(
+    summaries: Sequence[CellSummary], advise: Callable[[Cell, int], Sequence[str]]
+) -> Iterator[CiOutcome]:
+    """Yield a test case for each cell and check. It passes only if it passed with every seed.
+
+    Args:
+        summaries: The results.
+        advise: Returns the last lines of a failure's message, given a cell and a seed.
+    """
     for summary in summaries:
         for name, results in summary.checks.items():
             label = f"{name} [{summary.cell.label}]" if summary.cell.values else name
@@ -97,6 +104,7 @@ def build_outcomes(summaries: Sequence[CellSummary]) -> Iterator[CiOutcome]:
                     f"{status} in {len(seeds)} of {plural(summary.runs, 'run')}: "
                     f"{format_seeds(seeds)}"
                 )
+                message = "\n".join((message, *advise(summary.cell, seeds[0])))
             yield CiOutcome(label, status, message)
 
 
@@ -105,18 +113,6 @@ def format_seeds(seeds: Sequence[int]) -> str:
     noun = "seeds" if len(seeds) > 1 else "seed"
     more = f" and {len(seeds) - SEEDS_SHOWN:,} more" if len(seeds) > SEEDS_SHOWN else ""
     return f"{noun} {', '.join(map(str, seeds[:SEEDS_SHOWN]))}{more}"
-
-
-def format_notes(summaries: Sequence[CellSummary]) -> Iterator[str]:
-    """Yield each note once, with the cells that have it unless all of them do."""
-    for note in dict.fromkeys(note for summary in summaries for note in summary.notes):
-        cells = [summary.cell.label for summary in summaries if note in summary.notes]
-        if len(summaries) == 1:
-            yield f"note  {note}"
-        elif len(cells) == len(summaries):
-            yield f"note  {note} of every cell"
-        else:
-            yield f"note  {note} with {' and with '.join(cells)}"
 
 
 # ── entries ──────────────────────────────────────────────────────────────────────────────────

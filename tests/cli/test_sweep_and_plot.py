@@ -16,7 +16,6 @@ from simswarm.cli.exits import InvalidUsage
 from simswarm.cli.grid import read_grid
 from simswarm.cli.latest import LAST_SWEEP, find_latest, remember_sweep
 from simswarm.report.plots.figure import read_csv
-from simswarm.scenario.loading.load import load_scenario
 from tests.sweeps.scenarios import SLOW_PULL
 
 
@@ -28,7 +27,7 @@ def project(tmp_path, monkeypatch):
 
 def test_grid_values_may_contain_commas():
     options = ["cluster.zones=[a,b], [a]", "title='x,y',z"]
-    assert read_grid(options, load_scenario(SLOW_PULL)) == {
+    assert read_grid(options) == {
         "cluster.zones": ["[a,b]", "[a]"],
         "title": ["'x,y'", "z"],
     }

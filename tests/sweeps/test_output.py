@@ -76,7 +76,7 @@ def test_several_seeds_give_counts_quantiles_and_an_interval():
 
     summaries = summarize({}, 10, list_checks)
     assert format_table(summaries, 100)[1] == "7 of 10 (39.7..89.2%)  5 s (1..9), 3 runs failed"
-    (outcome,) = build_outcomes(summaries)
+    (outcome,) = build_outcomes(summaries, lambda *_: ())
     assert outcome.status == "failed"
     assert outcome.message == "seed 8: late\nfailed in 3 of 10 runs: seeds 8, 9, 10"
 
@@ -115,7 +115,7 @@ def test_a_violated_invariant_is_a_failed_test_case(monkeypatch):
 
     monkeypatch.setattr(ScenarioRunner, "finish", finish_with_violation)
     summaries = sweep_once(AVAILABLE)
-    expectation, invariant = build_outcomes(summaries)
+    expectation, invariant = build_outcomes(summaries, lambda *_: ())
     assert (expectation.status, invariant.status) == ("passed", "failed")
     assert "planted" in invariant.message
     assert "invariant" in format_table(summaries, 100)[0]
@@ -124,7 +124,7 @@ def test_a_violated_invariant_is_a_failed_test_case(monkeypatch):
 @pytest.mark.parametrize("expectations", [[], [AVAILABLE]])
 def test_a_bug_in_simswarm_is_no_passed_test_case(monkeypatch, expectations):
     monkeypatch.setattr("simswarm.sweeps.job.play", lambda *_: 1 / 0)
-    (outcome,) = build_outcomes(sweep_once(*expectations))
+    (outcome,) = build_outcomes(sweep_once(*expectations), lambda *_: ())
     assert outcome.status == "undecided"
     assert "ZeroDivisionError" in outcome.message
 

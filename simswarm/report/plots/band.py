@@ -1,7 +1,7 @@
 """Plots a measurement against a parameter: the median of the runs, in a 10th-90th percentile band.
 
-A quantile has no value if it depends on a censored run. The line or the band then has a gap. The
-legend counts the censored runs (`> 55 s`) and the runs without a value.
+A quantile has no value if it depends on a censored run. The line or the band then has a gap.
+Arrows mark the censored runs (`> 55 s`), and crosses the runs without a value.
 
 Categories have no order, so no line or band joins them. A value that the band joins to no neighbor
 gets a range mark instead.
@@ -9,7 +9,7 @@ gets a range mark instead.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from itertools import pairwise
 from math import ceil, inf, isnan, log, nan
@@ -21,9 +21,9 @@ from simswarm.report.plots.sample import (
     ALL_RUNS,
     Limit,
     Sample,
-    build_censoring_notes,
     compute_axis_maximum,
     draw_limits,
+    format_bound,
 )
 from simswarm.swarm.base.time import SECOND, parse_duration
 from simswarm.swarm.base.words import plural
@@ -76,7 +76,7 @@ def plot_percentile_band(
         limits: Values to mark with horizontal lines.
         is_categorical: If True, the values are not joined, even if they are numbers.
         styles: The styles of the curves. By default, each has its own colour.
-        notes: Lines to add to the legend.
+        notes: Further parts of the caption.
         ax: The axes to draw on, instead of a new figure.
     """
     canvas = Canvas(title, ax)
@@ -92,7 +92,7 @@ def plot_percentile_band(
     top = 1.15 * compute_axis_maximum(samples, limits) or 1.0
     bottom = 1.15 * min([0.0, *(value for sample in samples for value in sample.reached)])
     if canvas.is_own_figure:
-        canvas.notes += [LEGEND_TITLE, _describe_runs(samples), *build_censoring_notes(samples)]
+        canvas.notes += [LEGEND_TITLE, _describe_runs(samples)]
     rows: list[dict[str, Cell]] = []
     for number, (name, curve) in enumerate(curves.items()):
         points = {places[value]: curve[value] for value in places if value in curve}
@@ -101,7 +101,6 @@ def plot_percentile_band(
         _draw_ranges(axes, colour, points, is_ordered=scale is not None)
         _draw_medians(axes, name, line, points, top)
         _draw_runs(axes, line, points, top)
-        canvas.notes += _list_unknown_runs(name, curve)
         rows += [_build_csv_row(name, value, curve[value]) for value in places if value in curve]
     draw_limits(axes, limits, top, is_vertical=False)
     # Unlike fixed limits, data limits leave room for other plots on the same or on shared axes.
@@ -109,11 +108,9 @@ def plot_percentile_band(
     axes.set(ylabel=unit, ymargin=0)
     _draw_x_axis(canvas, parameter, places)
     canvas.add_grid()
+    canvas.notes += [*_describe_unknown_runs(samples), *notes]
     if canvas.is_own_figure and any(0 < sample.size < MIN_RUNS_FOR_INTERVAL for sample in samples):
-        canvas.notes.append(
-            f"no bar: the interval needs at least {MIN_RUNS_FOR_INTERVAL} runs; use more seeds"
-        )
-    canvas.notes += notes
+        canvas.notes.append(f"no bar: fewer than {MIN_RUNS_FOR_INTERVAL} runs")
     canvas.add_bottom_legend()
     return canvas.finish((*COUNTS, *QUANTILES), rows)
 
@@ -218,29 +215,35 @@ def _draw_medians(
 def _draw_runs(
     axes: Axes, style: tuple[str, str, str], points: Mapping[float, Sample], top: float
 ) -> None:
-    """Mark each run. A censored run gets an arrow."""
+    """Mark each run. A censored run gets an arrow, and one without a value a cross at the top."""
     colour, _, marker = style
     draw = partial(axes.scatter, color=colour, lw=0, clip_on=False, gid="runs")
-    for position, sample in points.items():
-        draw([position] * len(sample.reached), sample.reached, 12, marker=marker, alpha=0.45)
-        bounds = [min(bound, 0.96 * top) for bound in sample.waited]
-        draw([position] * len(bounds), bounds, 90, marker=r"$\uparrow$")
+    reached = [(x, value) for x, sample in points.items() for value in sample.reached]
+    waited = [
+        (x, min(bound, 0.96 * top)) for x, sample in points.items() for bound in sample.waited
+    ]
+    missing = [(x, top) for x, sample in points.items() if sample.partial or sample.unmeasured]
+    for places, options in (
+        (reached, {"s": 12, "marker": marker, "alpha": 0.45}),
+        (waited, {"s": 90, "marker": r"$\uparrow$"}),
+        (missing, {"s": 40, "marker": "X"}),
+    ):
+        if places:
+            draw(*zip(*places, strict=True), **options)
 
 
 def _describe_runs(samples: Sequence[Sample]) -> str:
     sizes = sorted(sample.size for sample in samples)
     fewest = f"{sizes[0]} to " if sizes[0] < sizes[-1] else ""
-    arrow = " · arrow: a run > N s" if any(sample.waited for sample in samples) else ""
-    return f"{fewest}{plural(sizes[-1], 'run')} per point · small mark: one run{arrow}"
+    return f"{fewest}{plural(sizes[-1], 'run')} per point · small mark: one run"
 
 
-def _list_unknown_runs(name: str, curve: Curve) -> list[str]:
-    """Return notes such as `at 5%, 10%: 2 runs > 55 s` about runs without an exact value."""
-    prefix = "" if name == ALL_RUNS else f"{name} "
-    values: dict[str, list[str]] = {}
-    for value, sample in curve.items():
-        values.setdefault(", ".join(sample.describe_unknown()), []).append(value)
-    return [f"{prefix}at {', '.join(group)}: {text}" for text, group in values.items() if text]
+def _describe_unknown_runs(samples: Sequence[Sample]) -> Iterator[str]:
+    """Yield the meaning of the arrows and crosses, with the numbers of their runs."""
+    if waited := [bound for sample in samples for bound in sample.waited]:
+        yield f"arrow: {plural(len(waited), 'run')} {format_bound(min(waited))}"
+    if missing := sum(sample.partial + sample.unmeasured for sample in samples):
+        yield f"cross: {plural(missing, 'run')} without a value"
 
 
 def _build_csv_row(name: str, value: str, sample: Sample) -> dict[str, Cell]:

@@ -9,7 +9,7 @@ hides no data.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from math import ceil
 from textwrap import wrap
 from typing import TYPE_CHECKING
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 LABEL_WIDTH = 100
 """The number of characters that fit on a line of the legend of a new figure."""
+MAX_CAPTION_LINES = 3
 PADDING = 3
 """The gap around the text of the caller's axes, in points."""
 
@@ -35,6 +36,7 @@ class Canvas:
         self, title: str, ax: Axes | None, *, height: float = 4.0, panels: int = 1
     ) -> None:
         from matplotlib.axes import Axes
+        from matplotlib.text import Text
 
         if ax is not None and not isinstance(ax, Axes):
             raise TypeError(
@@ -46,7 +48,9 @@ class Canvas:
         self.figure = self.axes.figure.figure  # The caller's axes may be in a subfigure.
         self.panels = self.figure.axes if ax is None else [ax]
         self.notes: list[str] = []
-        """The lines of explanation that the legend begins with, the most important first."""
+        """The parts of the caption, with which the legend begins, the most important first."""
+        self._callers_texts = set() if ax is None else set(map(Text.get_text, ax.findobj(Text)))
+        self._callers_handles = self.axes.get_legend_handles_labels()[0]
         self._cycle_colours: dict[int, str] = {}
 
     @property
@@ -109,12 +113,12 @@ class Canvas:
             return
         handles, labels = self.axes.get_legend_handles_labels()
         entries = [wrap(label, LABEL_WIDTH, break_on_hyphens=False) for label in labels]
-        notes = [line for note in self.notes for line in wrap(note, LABEL_WIDTH, max_lines=4)]
+        notes = _fit_caption(self.notes, lambda text: wrap(text, LABEL_WIDTH))
         handle_length = 4 if columns is None else 2  # Dash patterns need room to differ.
         if columns is None:
             is_short = all(len(label) <= 0.45 * LABEL_WIDTH for label in labels)
             columns = 2 if is_short and len(labels) > 4 else 1
-        legend = self.figure.legend(
+        self.figure.legend(
             handles,
             ["\n".join(lines) for lines in entries],
             title="\n".join(notes),
@@ -126,14 +130,31 @@ class Canvas:
             handlelength=handle_length,
             loc="outside lower left",
         )
-        legend.get_title().set_parse_math(False)
         self.grow(0.19 * ceil(sum(map(len, entries)) / columns) + 0.16 * len(notes))
 
     def finish(self, columns: Sequence[str], rows: Iterable[Mapping[str, Cell]]) -> Drawing:
         """Return the drawing with its data. The caller's axes get their legend now."""
+        self._keep_dollar_signs()
         if not self.is_own_figure:
             _fit_text(self.axes, self.notes)
         return Drawing(self.figure, columns, rows, is_own_figure=self.is_own_figure)
+
+    def _keep_dollar_signs(self) -> None:
+        """Keep Matplotlib from setting a name as mathematics, which the caller's text may be."""
+        from matplotlib.text import Text
+
+        for text in (self.figure if self.is_own_figure else self.axes).findobj(Text):
+            if "$" in text.get_text() and text.get_text() not in self._callers_texts:
+                text.set_parse_math(False)
+        for handle, label in zip(*self.axes.get_legend_handles_labels(), strict=True):
+            if handle not in self._callers_handles:  # Escapes also hold in later legends.
+                handle.set_label(label.replace("$", r"\$"))
+
+    def measure_axes(self) -> tuple[float, float]:
+        """Return the width and the height of the axes in points, after the figure's layout."""
+        if (engine := self.figure.get_layout_engine()) is not None:
+            engine.execute(self.figure)
+        return self.width, float(self.axes.bbox.height * 72 / self.figure.dpi)
 
 
 def _fit_text(axes: Axes, notes: Sequence[str]) -> None:
@@ -205,7 +226,9 @@ def _add_legend_below(axes: Axes, notes: Sequence[str], width: float) -> float:
     legend = axes.legend(
         handles,
         [_wrap_to_width(label, width - handle_width, font) for label in labels],
-        title=_fit_notes(notes, width, axes.bbox.height * 72 / axes.figure.dpi / 3, font),
+        title="\n".join(
+            _fit_caption(notes, lambda text: _wrap_to_width(text, width, font).splitlines())
+        ),
         title_fontsize=rcParams["legend.title_fontsize"] or font.get_size_in_points(),
         ncols=max(1, int(width / (widest + font.get_size_in_points()))),
         alignment="left",
@@ -241,17 +264,17 @@ def _shrink_into(axes: Axes, cell: Bbox) -> None:
         axes.set_subplotspec(grid[0, 1])
 
 
-def _fit_notes(notes: Sequence[str], width: float, height: float, font: FontProperties) -> str:
-    """Wrap the first notes into a box of this size in points, and count those that don't fit."""
-    most_lines = max(3, height / (1.2 * font.get_size_in_points()))
-    lines: list[str] = []
-    for number, note in enumerate(notes):
-        wrapped = _wrap_to_width(note, width, font).splitlines()
-        if len(lines) + len(wrapped) > most_lines:
-            omitted = f"{plural(len(notes) - number, 'more note')}: plot without ax="
-            return "\n".join([*lines, _wrap_to_width(omitted, width, font)])
-        lines += wrapped
-    return "\n".join(lines)
+def _fit_caption(notes: Sequence[str], wrap_text: Callable[[str], list[str]]) -> list[str]:
+    """Return the lines of a caption with as many notes as fit, which counts the other notes."""
+    lines = [line for note in notes for line in wrap_text(note)]
+    for shown in range(len(notes), 0, -1):
+        if len(lines) <= MAX_CAPTION_LINES:
+            break
+        rest = [plural(len(notes) - shown, "more note")] if shown < len(notes) else []
+        lines = wrap_text(" · ".join([*notes[:shown], *rest]))
+    if len(lines) > MAX_CAPTION_LINES:
+        lines[MAX_CAPTION_LINES - 1 :] = [lines[MAX_CAPTION_LINES - 1][:-2] + "…"]
+    return lines
 
 
 def _wrap_to_width(text: str, width: float, font: FontProperties) -> str:

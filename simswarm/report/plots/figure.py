@@ -8,10 +8,13 @@ the same file.
 from __future__ import annotations
 
 import csv
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from io import BytesIO, StringIO, TextIOWrapper
+from itertools import zip_longest
 from pathlib import Path
+from textwrap import fill
 from typing import TYPE_CHECKING, Any
 
 from simswarm.files.userfiles import (
@@ -29,6 +32,7 @@ if TYPE_CHECKING:
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#000000")
 DASHES = ("-", "--", "-.", ":")
 FAULT = "#D55E00"
+TITLE_WIDTH = 66
 LineStyles = Mapping[str, tuple[int, int]]
 """Maps the label of each curve to the number of its colour, and that of its dash pattern."""
 _METADATA: dict[str, dict[str, None]] = {
@@ -129,7 +133,7 @@ def new_figure(title: str, *, height: float = 4.0, panels: int = 1) -> tuple[Fig
     for panel in figure.axes:
         panel.spines[["top", "right"]].set_visible(False)
     axes = figure.axes[0]
-    axes.set_title(title, loc="left", fontsize=11)
+    axes.set_title(fill(title, TITLE_WIDTH), loc="left", fontsize=11)
     return figure, axes
 
 
@@ -139,18 +143,29 @@ def get_line_style(number: int) -> tuple[str, str]:
 
 
 Cell = str | int | float | bool | None
+_FORMULA = re.compile(r"(?![-+]?\d+(\.\d+)?(e[-+]?\d+)?%?$)'*[-=+@\t\r]")
+"""Matches a text that a spreadsheet would evaluate, also behind apostrophes, but no number."""
 
 
 def write_csv(path: Path, columns: Sequence[str], rows: Iterable[Mapping[str, Cell]]) -> None:
-    """Write rows to a CSV file. Cells that are missing or None are left empty."""
+    """Write rows to a CSV file. Missing cells are empty, and a formula gets an apostrophe."""
     text = StringIO()
-    writer = csv.DictWriter(text, columns, extrasaction="ignore", lineterminator="\n")
-    writer.writeheader()
-    writer.writerows(rows)
+    writer = csv.writer(text, lineterminator="\n")
+    writer.writerow(map(_escape_formula, columns))
+    writer.writerows([_escape_formula(row.get(column)) for column in columns] for row in rows)
     write_file(path, text.getvalue())
 
 
 def read_csv(path: Path) -> list[dict[str, str]]:
-    """Return the rows of a CSV file, with all values as strings."""
+    """Return the rows of a file of `write_csv`, with all values as strings."""
     with TextIOWrapper(open_file(path), newline="", encoding="utf-8") as file:
-        return list(csv.DictReader(file))
+        rows = [list(map(_unescape_formula, row)) for row in csv.reader(file) if row]
+    return [dict(zip_longest(rows[0], row, fillvalue="")) for row in rows[1:]]
+
+
+def _escape_formula(cell: Cell) -> Cell:
+    return f"'{cell}" if isinstance(cell, str) and _FORMULA.match(cell) else cell
+
+
+def _unescape_formula(text: str) -> str:
+    return text[1:] if text.startswith("'") and _FORMULA.match(text, 1) else text

@@ -156,7 +156,7 @@ def plot_phases(
             axes.plot(ends[index], bounds[index] + height / 2, "k>", markersize=4)
     draw_limits(axes, limits, edge, is_vertical=True)
     if canvas.is_own_figure:
-        axes.set_yticks(range(len(bars)), labels, size=size, parse_math=False)
+        axes.set_yticks(range(len(bars)), labels, size=size)
         canvas.notes.append("top bar: the mean · below it: each run, from fastest to slowest")
     else:
         _label_compactly(canvas, bars)
@@ -175,8 +175,8 @@ def _label_compactly(canvas: Canvas, bars: Sequence[Bar]) -> None:
     """Label each bar only with its values, because the caller's axes may be small."""
     axes = canvas.axes
     labels = [", ".join(bar.settings.values()) or bar.label for bar in bars]
-    axes.set_yticks(range(len(bars)), [fill(label, 24) for label in labels], parse_math=False)
-    axes.set_ylabel(", ".join(bars[0].settings).replace("_", " "), parse_math=False)
+    axes.set_yticks(range(len(bars)), [fill(label, 24) for label in labels])
+    axes.set_ylabel(", ".join(bars[0].settings).replace("_", " "))
     counts = [len(bar.runs) for bar in bars]
     fewest, most = min(counts), max(counts)
     runs = plural(most, "run") if fewest == most else f"{fewest} to {most} runs"
@@ -211,5 +211,5 @@ def _draw_bars(
 
 
 def _format_label(bar: Bar) -> str:
-    label = f"{fill(bar.label, 34, break_long_words=False)}\n{plural(len(bar.runs), 'run')}"
+    label = f"{fill(bar.label, 34)}\n{plural(len(bar.runs), 'run')}"
     return f"{label}, {len(bar.sample.waited)} never converged (▶)" if bar.sample.waited else label

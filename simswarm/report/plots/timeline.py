@@ -14,11 +14,11 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from operator import attrgetter
-from textwrap import wrap
+from textwrap import shorten, wrap
 from typing import TYPE_CHECKING, NamedTuple
 
 from simswarm.report.facts.history import RunHistory, ServiceCount
-from simswarm.report.plots.canvas import Canvas
+from simswarm.report.plots.canvas import MAX_CAPTION_LINES, Canvas
 from simswarm.report.plots.figure import COLOURS, FAULT, Cell, Drawing
 from simswarm.report.sentences import describe_fault_span, truncate_to_one_line
 from simswarm.swarm.base.time import SECOND, Instant
@@ -243,13 +243,13 @@ def mark_events(canvas: Canvas, records: Iterable[TraceRecord], end: float) -> N
     if not canvas.is_own_figure:
         canvas.notes += key
         return
-    lines = wrap(
-        "    ".join(entry.replace(" ", "\N{NO-BREAK SPACE}") for entry in key),
-        120,
-        break_on_hyphens=False,
-    )
+    for width in (120, 58, 37, 27):  # Shorten the entries until the caption fits.
+        entries = (shorten(entry, width, placeholder="…") for entry in key)
+        line = "    ".join(entry.replace(" ", "\N{NO-BREAK SPACE}") for entry in entries)
+        if len(lines := wrap(line, 120, break_on_hyphens=False)) <= MAX_CAPTION_LINES:
+            break
     text = "\n".join(lines).replace("\N{NO-BREAK SPACE}", " ")
-    canvas.figure.supxlabel(text, x=0.01, ha="left", fontsize=8, parse_math=False)
+    canvas.figure.supxlabel(text, x=0.01, ha="left", fontsize=8)
     canvas.grow(0.2 + 0.14 * len(lines))
 
 

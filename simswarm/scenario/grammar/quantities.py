@@ -38,6 +38,7 @@ _SEEDS = re.compile(r"(\d{1,18})\s*(?:\.\.\s*(\d{1,18}))?")
 _DECIMAL = re.compile(r"\d{1,9}(?:\.\d{1,9})?")
 MAX_RATE = 10_000
 """The maximum rate in requests per second; every request is simulated individually."""
+MAX_CELLS = 10_000
 MAX_RUNS = 1_000_000
 """The maximum number of seeds, and of runs in a sweep; each run's result is kept in memory."""
 _PER = {"s": SECOND, "m": MINUTE, "h": HOUR, "d": 24 * HOUR}
