@@ -58,13 +58,6 @@ GROUPS = {
 """The sections of `--help`: the five main uses, and then the extras."""
 COMMANDS = {name: target for group in GROUPS.values() for name, target in group.items()}
 """The module in this package and the function, or group of functions, of each command."""
-_SUGGESTIONS = {
-    "compare": "'simswarm validate SCENARIO --bundle BUNDLE' for a real run, "
-    "or 'simswarm diff A B' for two simulated runs",
-    "calibrate": "'simswarm validate SCENARIO --calibrate FILE'",
-    "schema": "'simswarm check --schema'",
-}
-"""Hints for features that users expect to be commands, but that are options of another command."""
 
 
 def _load_command(name: str) -> Callable[..., None] | typer.Typer:
@@ -92,11 +85,6 @@ class _LazyCommandGroup(TyperGroup):
         single_app = typer.Typer(add_completion=False, rich_markup_mode=None)
         single_app.command(cmd_name, cls=Command)(command)
         return get_command(single_app)
-
-    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        if args[0] in _SUGGESTIONS and not ctx.resilient_parsing:
-            ctx.fail(f"No such command '{args[0]}'. Use {_SUGGESTIONS[args[0]]}.")
-        return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         width = max(map(len, COMMANDS))

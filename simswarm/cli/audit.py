@@ -28,7 +28,7 @@ from simswarm.cli.options import (
     format_variable_options,
     parse_stack_argument,
 )
-from simswarm.cli.outputs import identify_file, save_with_fallback
+from simswarm.cli.outputs import identify_file
 from simswarm.cli.progress import show_run_progress, show_spinner
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import (
@@ -341,17 +341,12 @@ def _save_swarm_description(out: Path, *, with_services: bool) -> tuple[Path, di
     copy = SwarmCopy(read_running_swarm(None), with_env=False, with_configs=False)
     files = copy.files() if with_services else copy.build_nodes_only_scenario()
     identity = compute_short_id({name: content.hex() for name, content in files.items()})
-
-    def save(parent: Path) -> Path:
-        folder = make_subfolder(parent, f"swarm-copy-{identity}")
-        for name, content in files.items():
-            if (path := folder / name).parent != folder:
-                make_subfolder(folder, path.parent.name)
-            write_file(path, content, private=True)
-        return folder / SCENARIO_FILE
-
-    scenario = save_with_fallback("the copy of the swarm", out, save)
-    return scenario, copy.locate_single_task_services()
+    folder = make_subfolder(out, f"swarm-copy-{identity}")
+    for name, content in files.items():
+        if (path := folder / name).parent != folder:
+            make_subfolder(folder, path.parent.name)
+        write_file(path, content, private=True)
+    return folder / SCENARIO_FILE, copy.locate_single_task_services()
 
 
 def _compute_stack_hash(

@@ -112,12 +112,6 @@ def get_table_width() -> int:
     return min(get_report_width() or MAX_TABLE_WIDTH, MAX_TABLE_WIDTH)
 
 
-def can_report_unicode() -> bool:
-    """Return True if the encoding of the report's stream has all characters."""
-    encoding = _get_report_stream().encoding  # None for a stream in memory
-    return encoding is None or encoding.lower().startswith("utf")
-
-
 def _get_report_stream() -> TextIO:
     return sys.stdout if state.format == "text" and not state.saves_to_stdout else sys.stderr
 
@@ -212,8 +206,7 @@ def print_outcomes(suite: str, outcomes: Sequence[CiOutcome]) -> None:
 
 
 def _serialize_json(value: Any, indent: int | None = None) -> str:
-    plain = (sys.stdout.encoding or "").lower().replace("-", "") != "utf8"
-    return json.dumps(value, ensure_ascii=plain, indent=indent)
+    return json.dumps(value, ensure_ascii=False, indent=indent)
 
 
 def print_result(value: Any, show: Callable[[], None]) -> None:

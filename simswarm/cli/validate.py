@@ -30,7 +30,6 @@ from simswarm.cli.live_setup import (
     handle_live_errors,
 )
 from simswarm.cli.options import FILE, JOBS, SET, build_overrides, build_rerun_arguments, read_seeds
-from simswarm.cli.outputs import save_run
 from simswarm.cli.progress import show_run_progress, show_spinner
 from simswarm.cli.state import (
     print_detail,
@@ -42,7 +41,7 @@ from simswarm.cli.state import (
     state,
 )
 from simswarm.cli.variables import ENV, ENV_FILE
-from simswarm.files.userfiles import OptionalOutput, check_outputs, make_folder
+from simswarm.files.userfiles import OptionalOutput, check_outputs, check_writable, make_folder
 from simswarm.quoting import format_command, quote
 
 if TYPE_CHECKING:
@@ -228,12 +227,12 @@ def _create_validator(scenario: Scenario, folder: Path) -> Validator:
     """Return a validator that shows its progress in the terminal."""
     from simswarm.live.validate.procedure import Frontend, Validator
 
+    check_writable(folder / f"{scenario.name}.swrun")  # A real run can't be repeated.
     frontend = Frontend(
         say=print_status,
         say_problem=lambda message, style: print_status(*split_message(message), style=style),
         show_wait=show_spinner,
         show_seeds=show_run_progress,
-        save_run=save_run,
     )
     return Validator(scenario, folder, frontend)
 

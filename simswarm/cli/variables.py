@@ -72,10 +72,20 @@ def redact_secret_options(
 ) -> tuple[list[str], list[str]]:
     """Return the values of `--set` and `--env` with secrets removed, safe to print and save.
 
-    A secret is reduced to `--env NAME`, which takes its value from the environment.
+    A secret is reduced to `--env NAME`, which takes its value from the environment. A secret in
+    another setting is replaced by its fingerprint, which gives the same simulation.
     """
-    from simswarm.scenario.model.environment import is_secret
+    from simswarm.files.secret_values import is_secret, replace_secrets_in_line
+    from simswarm.scenario.model.copy import HIDDEN_PREFIX, extract_fingerprint
+    from simswarm.scenario.redaction import redact
     from simswarm.scenario.text.settings import split_path
+
+    def hide(name: str, secret: str) -> str:
+        return (
+            secret
+            if extract_fingerprint(secret)
+            else redact(name, secret.encode(), prefix=HIDDEN_PREFIX)
+        )
 
     harmless = []
     shown = []
@@ -89,7 +99,7 @@ def redact_secret_options(
             harmless.append(rest)
             shown += names
         else:
-            harmless.append(word)
+            harmless.append(replace_secrets_in_line(word, hide))
     for word in assignments or ():
         name, _, value = word.partition("=")
         shown.append(name if is_secret(name, value) else word)
@@ -101,8 +111,8 @@ def _split_secrets(assignment: str) -> tuple[str, list[str]]:
 
     Return the remaining argument and the names of the removed variables.
     """
+    from simswarm.files.secret_values import is_secret
     from simswarm.scenario.grammar.forms import get_source_text
-    from simswarm.scenario.model.environment import is_secret
     from simswarm.scenario.text.settings import parse_setting
 
     path, data = parse_setting(assignment)

@@ -19,15 +19,17 @@ from __future__ import annotations
 
 import errno
 import gzip
+import json
 import os
 import stat
 import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from io import BufferedReader, TextIOWrapper
 from itertools import permutations
 from pathlib import Path
-from typing import IO, BinaryIO, Self
+from typing import IO, AnyStr, BinaryIO, Protocol, Self, TypeVar
 
 LONGEST_LINE = 16_000_000
 MAX_UNPACKED_BYTES = 300_000_000
@@ -94,7 +96,24 @@ def read_file(path: Path, max_bytes: int) -> bytes:
     return content
 
 
-def read_lines(stream: IO[bytes] | gzip.GzipFile) -> Iterator[bytes]:
+def decode_text(content: bytes, errors: str = "strict") -> str:
+    """Decode a user's file, which may be UTF-16 and have a byte order mark, as from PowerShell."""
+    return content.decode(json.detect_encoding(content), errors)
+
+
+def open_text(stream: BufferedReader, errors: str) -> TextIOWrapper:
+    """Decode a stream line by line, as `decode_text` does."""
+    return TextIOWrapper(stream, json.detect_encoding(stream.peek(4)[:4]), errors)
+
+
+_Line_co = TypeVar("_Line_co", covariant=True)
+
+
+class _LineReader(Protocol[_Line_co]):
+    def readline(self, size: int, /) -> _Line_co: ...
+
+
+def read_lines(stream: _LineReader[AnyStr]) -> Iterator[AnyStr]:
     """Yield the lines of a file.
 
     Raises:

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import NoneType
 from typing import TYPE_CHECKING, Any, Literal
 
-from simswarm.live.specs import list_services
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Flow, Scenario, actions
@@ -25,6 +24,7 @@ from simswarm.scenario.programs.inference import (
     infer_applications,
 )
 from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.specs import list_services
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec
 from simswarm.worlds.live.guest import commands

@@ -34,7 +34,6 @@ from simswarm.live.docker_swarm.limits import check_docker_swarm_support
 from simswarm.live.fault_support import Finding, check_faults
 from simswarm.live.masking import build_masker
 from simswarm.live.options import LiveOptions
-from simswarm.live.specs import list_services, list_stacks
 from simswarm.live.supervisor.state import NODE_NAME, NODE_NAME_HINT
 from simswarm.runner.implied_settings import depends_on_gossip
 from simswarm.runner.verdict.remark import Remark
@@ -42,6 +41,7 @@ from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.references import collect_names
 from simswarm.scenario.model import Scenario, actions
 from simswarm.scenario.model.event import filter_action_keys
+from simswarm.scenario.specs import list_services, list_stacks
 from simswarm.swarm.agent.container import build_container_mounts
 from simswarm.swarm.base.time import SECOND
 from simswarm.worlds.live.container_settings import ALLOW_FLAG, list_ignored_settings, privileges

@@ -16,10 +16,10 @@ from simswarm.runner.options import RunOptions
 from simswarm.runner.run_length import require_end_within_limit
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.grammar.moments import AfterEvent
+from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.scenario.model import Event, Scenario
 from simswarm.serve.daemons import ApiState, Engines
 from simswarm.serve.host_ports import record_bound_ports
-from simswarm.serve.secret_mask import SecretMask
 from simswarm.serve.session import MANUAL, TURN_SECONDS, Session, load_served_scenario
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import HOUR, SECOND, Duration, Instant
@@ -258,7 +258,7 @@ class Playground:
                 self.session.recorder.build_scenario(self.session.now), to
             )
             # The simulation holds only placeholders for secrets and the contents of configs.
-            mask = SecretMask(self.session.mask.secrets)
+            mask = SecretMask(self.session.runner.mask.secrets)
             state = ApiState(payloads=self.engines.state.payloads, mask=mask)
             await self._replace_session(scenario, to, state)
 

@@ -28,7 +28,6 @@ from simswarm.runner.support import require_supported_scenario
 from simswarm.scenario.loading.load import load_interactive_scenario
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.shipped import find_scenario
-from simswarm.serve.secret_mask import SecretMask
 from simswarm.serve.streams import POLL_SECONDS
 from simswarm.serve.timestamps import Timestamps
 from simswarm.swarm.base.errors import FailedPrecondition
@@ -132,7 +131,6 @@ class Session:
         self.world.trace.blocks_in_memory = 0  # a session may last for days
         self.recorder = self.runner.recorder
         self.recorder.spool = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115 - see close
-        self.mask = SecretMask()
         self.waiting: list[tuple[Event, bool]] = []
         """The pending `after` and `when` events, each with the previous value of its trigger."""
         self._anchor = (time.monotonic(), 0)
@@ -359,17 +357,8 @@ class Session:
     ) -> None:
         """Inject a scenario event, now or at the time `at`; see `InteractiveRunner.inject`."""
         self._resume_clock()
-        self.runner.inject(self._mask_secrets(event), at, on_response)
+        self.runner.inject(event, at, on_response)
         self._on_time_passed()
-
-    def _mask_secrets(self, event: Event) -> Event:
-        services = [facts.service for facts in self.runner.state.committed.services.values()]
-        specs = (spec for item in services for spec in (item.previous_spec, item.spec) if spec)
-        masked = self.mask.mask(event, specs)
-        action = masked.docker or masked.deploy
-        if action is None or action.stack is None or action == event.action:
-            return masked
-        return masked.model_copy(update={event.verb: self.recorder.reload_action(action)})
 
     def await_trigger(self, event: Event) -> None:
         """Queue an event until its trigger (`after` or `when`) fires; only then is it recorded."""

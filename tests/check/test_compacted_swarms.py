@@ -12,6 +12,7 @@ name: compacted
 stack: {services: {web: {image: "nginx:1", deploy: {replicas: 2}}}}
 cluster:
   managers: 3
+  leader: m1
   workers: 2
   raft: {snapshot_interval: 5, log_entries_for_slow_followers: 2}
 events:

@@ -49,7 +49,9 @@ def test_a_sweep_warns_of_a_deploy_that_replaces_a_varied_setting(file):
     (note,) = plan(scenario, [1], grid).notes
     assert f"vary events.roll.deploy.stack.{REPLICAS}" in note
     assert not plan(scenario, [1], grid | {f"events.roll.deploy.{REPLICAS}": [3]}).notes
-    named = load_scenario(file, {"stack": {"shop": "./stack.yml"}})
+    named = load_scenario(
+        file, {"stack": {"shop": "./stack.yml"}, "events.roll.deploy": {"shop": "./next.yml"}}
+    )
     assert plan(named, [1], {f"stack.shop.{REPLICAS}": [1, 2]}).notes
     other_stack = load_scenario(file, {"events.roll.deploy": {"shop": "./next.yml"}})
     assert not plan(other_stack, [1], grid).notes

@@ -91,6 +91,7 @@ class Disaster:
             "snapshot_interval": random.choice((3, 10, 10_000)),
         }
         cluster = {"managers": managers, "workers": 1, "raft": raft, "node": {"boot": "1s"}}
+        cluster["leader"] = "m1"  # The commands choose their managers at random anyway.
         scenario = load_interactive_scenario("simswarm: 1\n", {"cluster": cluster})
         self.runner = InteractiveRunner(scenario, RunOptions(seed=seed))
         self.runner.form()

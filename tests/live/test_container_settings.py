@@ -350,6 +350,10 @@ def test_dockers_swarm_is_not_asked_for_privileges_without_permission(
     task: TaskSpec, allowed: bool
 ) -> None:
     api, spec = AsyncMock(), ServiceSpec("web", task)
+    api.get.return_value = {
+        "ID": "id",
+        "Spec": {"Name": "web", "TaskTemplate": {"ContainerSpec": {}}},
+    }
     translator = Translator(api, "m1", Directory({}, allow_privileges=allowed), ClusterSpec())
     for request in (control.CreateService(spec), control.UpdateService("id", 1, spec)):
         (result,) = asyncio.run(translator.execute(request))

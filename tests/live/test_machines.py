@@ -219,7 +219,7 @@ def test_only_old_images_of_the_same_release_are_superseded() -> None:
 
 
 def test_a_machine_without_a_registry_uses_the_newest_base_that_it_has(monkeypatch) -> None:
-    def pull(name: str) -> None:
+    def pull(name: str, **options: object) -> None:
         raise APIError("no registry")
 
     present = {"debian:bookworm", "debian:trixie-slim"}

@@ -70,7 +70,7 @@ READING = {"open", "read_text", "read_bytes", "open_file", "read_file", "read_te
 OTHER_READERS = {
     "scenario/loading/load.py": {"read_text"},  # the scenario itself
     "runner/results/bundle.py": {"open_file", "open"},  # bundles
-    "runner/results/journal.py": {"read_file"},  # a journal's own files
+    "runner/results/journal.py": {"open_file", "read_file"},  # a journal's own files
     "live/hosts/host.py": {"open"},  # a channel, not a file
     "live/hosts/image.py": {"open", "read_bytes"},  # the build context
     "live/hosts/pip_certificates.py": {"read_bytes"},  # named by the user, not by a scenario

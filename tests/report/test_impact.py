@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import io
-import sys
 from collections import Counter
 from itertools import accumulate, pairwise
 
@@ -11,9 +9,9 @@ import pytest
 from hypothesis import given, settings
 
 import simswarm
-from simswarm.cli.show import format_impact, print_impact
+from simswarm.cli.show import format_impact
 from simswarm.report.facts.history import Impact, Period
-from simswarm.report.impact import ASCII, UNICODE, format_impact_table
+from simswarm.report.impact import format_impact_table
 from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.time import MILLISECOND, SECOND
@@ -231,7 +229,7 @@ def test_the_strip_shows_shares_for_one_and_for_a_hundred_replicas():
         "db": build_impact(1, [1, 0, 2, 1], {"w1": 1}, {"w2": 1}),
         "web": build_impact(100, [100, 1, 99, 100], {"w1": 50, "w2": 50}, {"w1": 50, "w2": 50}),
     }
-    assert format_impact_table({"": impacts}, width=98, symbols=UNICODE) == [
+    assert format_impact_table({"": impacts}, width=98) == [
         "healthy  0s      10s     20s     30s       lowest    too few  too many         w1   w2",
         "db       ▇▇▇▇▇▇▇▇00000000++++++++▇▇▇▇▇▇▇▇  0 of 1    10.0 s   10.0 s, up to 2  1→0  0→1",
         "web      ▇▇▇▇▇▇▇▇▁▁▁▁▁▁▁▁▅▅▅▅▅▅▅▅▇▇▇▇▇▇▇▇  1 of 100  20.0 s   -                50   50",
@@ -241,28 +239,17 @@ def test_the_strip_shows_shares_for_one_and_for_a_hundred_replicas():
 
 def test_a_short_dip_is_visible_in_a_long_run():
     periods = (Period(0, 5, 1, 1), Period(5, 6, 0, 1), Period(6, 3600 * SECOND, 1, 1))
-    lines = format_impact_table({"": {"db": Impact(periods, {}, {})}}, width=98, symbols=ASCII)
-    assert lines[1].split()[1] == "0" + "#" * 31
+    lines = format_impact_table({"": {"db": Impact(periods, {}, {})}}, width=98)
+    assert lines[1].split()[1] == "0" + "▇" * 31
 
 
-@pytest.mark.parametrize("symbols", [UNICODE, ASCII])
-def test_with_many_nodes_and_services_only_those_that_changed_are_shown(symbols):
+def test_with_many_nodes_and_services_only_those_that_changed_are_shown():
     before = {f"w{number}": 1 for number in range(1, 101)}
     after = {node: 2 if node == "w3" else 1 for node in before if node != "w70"}
     impacts = {f"calm{number}": build_impact(1, [1], {"m1": 1}, {"m1": 1}) for number in range(20)}
     impacts["long-name-" * 6] = build_impact(100, [100, 99, 100], before, after)
-    lines = format_impact_table({"": impacts}, width=98, symbols=symbols)
+    lines = format_impact_table({"": impacts}, width=98)
     assert max(map(len, lines)) <= 98
     assert lines[2].split() == ["on", "node", "w70", "w3"]
     assert lines[4] == "not shown: 98 nodes without a change"
     assert lines[-1] == "20 other services kept all replicas on the same nodes"
-
-
-def test_a_stream_without_unicode_gets_the_ascii_form(monkeypatch):
-    run = run_service({}, {"at": "10s", "crash": "running(app)"})
-    stream = io.TextIOWrapper(io.BytesIO(), encoding="ascii")
-    monkeypatch.setattr(sys, "stdout", stream)
-    print_impact(run)
-    text = stream.buffer.getvalue().decode()
-    assert "1->0" in text
-    assert "#000" in text

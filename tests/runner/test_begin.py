@@ -198,6 +198,7 @@ def test_time_0_waits_until_every_node_knows_who_is_on_each_network(monkeypatch)
     scenario = """
 simswarm: 1
 begin: converged
+cluster: {leader: m1}
 stack: {services: {web: {image: "web:1", deploy: {replicas: 2}}, api: {image: "api:1"}}}
 applications: {web: {calls: [api]}}
 until: 1ms

@@ -8,10 +8,11 @@ import pytest
 
 import simswarm
 from simswarm.files.problems import ScenarioErrors
+from simswarm.files.secret_values import is_secret
 from simswarm.scenario.loading.load import check, load_locked, load_scenario, read_scenario
 from simswarm.scenario.loading.stacks import parse_docker_action
 from simswarm.scenario.loading.write import format_locked_scenario
-from simswarm.scenario.model.environment import EnvFileSyntaxError, is_secret, parse_env_file
+from simswarm.scenario.text.env_files import EnvFileSyntaxError, parse_env_file
 from simswarm.scenario.text.files import NamedFiles
 from simswarm.swarm.base.errors import Unsupported
 
@@ -247,10 +248,10 @@ F=p#w
 G="two
 lines"
 H=last"""
-    assert parse_env_file(text) == {
+    assert dict(parse_env_file(text)) == {
         "A": "1",
         "B": 'x y\n"z"',
-        "C": "$literal",
+        "C": "$$literal",
         "D": "a b",
         "E": "",
         "F": "p#w",

@@ -159,7 +159,7 @@ def test_stacks_come_from_files_beside_the_scenario(tmp_path, monkeypatch):
     path.write_text("simswarm: 1\nstack: {one: ./a.yml, two: b.yml}\n")
     monkeypatch.chdir("/")
     scenario = load_scenario(path)
-    assert [spec.name for spec in scenario.services] == ["a", "b", "c"]
+    assert [spec.name for spec in scenario.services] == ["one_a", "two_b", "two_c"]
     assert [stack.name for stack in scenario.stack] == ["one", "two"]
     assert scenario.name == "two"
 

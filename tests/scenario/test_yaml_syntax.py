@@ -9,12 +9,13 @@ from simswarm.docker.compose.client import client
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.files.problems import ScenarioErrors
 from simswarm.files.yamltext import Document
+from tools.site.python.libyaml_rules import PurePythonParser
 
 
 @pytest.fixture(autouse=True, params=["as installed", "without libyaml"])
 def _pyyaml(request, monkeypatch):
     if request.param == "without libyaml":
-        monkeypatch.delattr(yaml, "CBaseLoader", raising=False)
+        monkeypatch.setattr(yaml, "CBaseLoader", PurePythonParser)
 
 
 def stack(text: str, file: str) -> StackDocument:

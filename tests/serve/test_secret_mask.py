@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from simswarm.serve.secret_mask import SecretMask
+from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.testing import DockerSwarm
 from tests.serve.saved_files import replay_and_decode

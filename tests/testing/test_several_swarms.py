@@ -3,7 +3,7 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from simswarm.testing import plugin
+from simswarm.testing import hooks
 from simswarm.testing.failures import get_runs, save_if_test_fails
 
 
@@ -11,7 +11,7 @@ def test_every_swarm_of_a_test_is_saved(new_swarm, request, monkeypatch, tmp_pat
     monkeypatch.setattr(request.config.option, "simswarm_runs", str(tmp_path))
     new_swarm(1, 0).advance(1)
     new_swarm(1, 1).advance(1)
-    lines, _ = plugin._build_report_lines(request.node, AssertionError())
+    lines, _ = hooks._build_report_lines(request.node, AssertionError())
     assert {"swarm 1 of 2", "swarm 2 of 2"} <= set(lines)
     assert len(list(tmp_path.glob("*.swarm.yaml"))) == 2
 

@@ -217,7 +217,7 @@ def test_the_plugin_is_installed():
 
 def test_tests_without_a_swarm_import_nothing_heavy():
     code = (
-        "import sys, pytest; before = set(sys.modules); "
+        "import sys, pluggy, pytest; pluggy.__version__; before = set(sys.modules); "
         "import simswarm.testing.plugin, simswarm.testing.hooks;"
         "print(*sorted(name for name in set(sys.modules) - before))"
     )

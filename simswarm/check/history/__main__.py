@@ -11,13 +11,15 @@ import argparse
 import json
 import sys
 from collections.abc import Sequence
+from io import BufferedReader
 from pathlib import Path
+from typing import cast
 
 from simswarm.check.history.checking import STEPS, Verdict, check
 from simswarm.check.history.model import Register
 from simswarm.check.history.picture import format_failure, format_value
 from simswarm.check.history.reading import Line, read
-from simswarm.files.userfiles import open_file, read_lines
+from simswarm.files.userfiles import open_file, open_text, read_lines
 from simswarm.printable import printable
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.json_types import JsonValue
@@ -91,10 +93,9 @@ def _parse_step_limit(text: str) -> int:
 
 
 def _read_history(name: str) -> list[Line]:
-    if name == "-":
-        return read(sys.stdin.buffer, "<stdin>")
-    with open_file(Path(name)) as lines:
-        return read(read_lines(lines), name)
+    with sys.stdin.buffer if name == "-" else open_file(Path(name)) as file:
+        text = open_text(cast("BufferedReader", file), errors="surrogateescape")
+        return read(read_lines(text), "<stdin>" if name == "-" else name)
 
 
 def _format_verdict(verdict: Verdict, lines: Sequence[int]) -> str:

@@ -47,39 +47,39 @@ class Line(Value, frozen=True):
     operation: Operation
 
 
-def read(lines: Iterable[bytes], name: str) -> list[Line]:
+def read(lines: Iterable[str], name: str) -> list[Line]:
     """Parse the lines of an NDJSON history file into operations, skipping blank lines.
+
+    Bytes that couldn't be decoded are expected as surrogates.
 
     Raises:
         BadHistory: Some lines are invalid. The message lists up to `MAX_ERRORS` of them.
     """
     operations: list[Line] = []
     errors: list[str] = []
-    for number, raw in enumerate(lines, 1):
+    for number, text in enumerate(lines, 1):
         try:
-            operation = _parse_operation(raw, first=number == 1)
+            operation = _parse_operation(text.strip("\r\n"))
         except _BadLine as error:
             place = f"{name}:{number}:{error.column}"
             errors.append(
                 f"{place}: error: {error.problem.message}\n      hint: {error.problem.hint}"
             )
+            if len(errors) > MAX_ERRORS:  # It is probably another kind of file, and may be huge.
+                errors[-1] = f"{name}: and more"
+                break
             continue
         if operation is not None:
             operations.append(Line(number, operation))
     if errors:
-        more = len(errors) - MAX_ERRORS
-        errors[MAX_ERRORS:] = [f"{name}: and {more} more"] if more > 0 else []
         raise BadHistory("\n".join(errors))
     return operations
 
 
-def _parse_operation(raw: bytes, *, first: bool) -> Operation | None:
-    try:
-        text = raw.decode("utf-8-sig" if first else "utf-8").strip("\r\n")
-    except UnicodeDecodeError as error:
-        raise _BadLine(
-            error.start + 1, OperationProblem("", "not UTF-8", "save the file with UTF-8 encoding")
-        ) from None
+def _parse_operation(text: str) -> Operation | None:
+    if invalid := re.search("[\udc80-\udcff]", text):
+        hint = "save the file with UTF-8 encoding"
+        raise _BadLine(invalid.start() + 1, OperationProblem("", "not UTF-8", hint))
     if not text.strip():
         return None
     fields = _parse_fields(text)

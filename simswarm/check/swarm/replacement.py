@@ -446,12 +446,12 @@ class NoReplacementWithoutReason(HistoryInvariant):
 
     def _check_replacement_justified(self, new_task: Task) -> None:
         history = self._history
-        if new_task.slot and new_task.node_id:
-            return  # Only `copy` chooses the node of a replica, before time 0.
         live_tasks = [task for task in history.get_slot_siblings(new_task) if is_desired(task)]
         if len(live_tasks) != 1 or live_tasks[0].status.state != TaskState.RUNNING:
             return
         (old,) = live_tasks
+        if new_task.slot and new_task.node_id not in ("", old.node_id):
+            return  # Only `copy` moves a replica to a chosen node, before time 0.
         if old.job_iteration != new_task.job_iteration:
             return  # a changed job starts a new iteration
         node = history.nodes.get(old.node_id)

@@ -23,6 +23,7 @@ _REMEDIES = {
     "no such file or directory": "check the path, which is relative to the first stack file",
     "is a directory": "specify the path of a file, such as file: ./name",
     "data must be larger than 0": "the file can't be empty; put large files in a volume",
+    "invalid utf8 bytes": "save the env file as UTF-8",
     "poorly formatted environment": "write each line as NAME=value, without 'export'",
     "invalid env file": "write each line as NAME=value, without 'export'",
     "replicas can only be used": "remove 'replicas': a global service runs one task on each node",

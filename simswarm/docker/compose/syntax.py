@@ -1,8 +1,8 @@
 """Parse the YAML syntax of a stack file with libyaml.
 
-Docker's parser, go-yaml, is a port of libyaml, so both accept the same texts (such as a tab after a
-colon) and have the same messages. Like Docker, read only the first document, allow an anchor to be
-defined again, and ignore unknown tags.
+Docker's parser, go-yaml, is a port of libyaml. Both have the same messages, and differ only in two
+rules, for `?` and for tabs before comments. Like Docker, read only the first document, allow an
+anchor to be defined again, and ignore unknown tags.
 
 Scalars and mappings are interpreted in `yaml.py`.
 
@@ -11,17 +11,21 @@ Source: go-yaml decode.go.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
 import yaml
 from yaml import MappingNode, Node, ScalarNode, SequenceNode
+from yaml.parser import ParserError
 from yaml.scanner import ScannerError
 
 from simswarm.docker.compose.client import Client
 from simswarm.files.problems import InvalidYaml, Place, Problem
 from simswarm.files.yamlsyntax import MAX_DEPTH, TAG, UNTAGGED
 from simswarm.files.yamltext import Document, suggest_syntax_fix
+
+_COMMENT_BLOCK = re.compile(r"^( *#.*)((?:\n\s*#.*)+)", re.MULTILINE)
 
 
 def parse_first_document(text: str, document: Document, client: Client) -> Node | None:
@@ -32,20 +36,46 @@ def parse_first_document(text: str, document: Document, client: Client) -> Node 
     Raises:
         InvalidYaml: docker can't parse the text, or it is nested too deeply.
     """
-    loader = getattr(yaml, "CBaseLoader", _PurePythonParser)
-    events = yaml.parse(text.encode(errors="surrogatepass"), loader)
+    events = _refuse_question_marks(
+        yaml.parse(text.encode(errors="surrogatepass"), yaml.CBaseLoader)
+    )
     try:
         root = next((event for event in events if isinstance(event, yaml.NodeEvent)), None)
         return None if root is None else _YamlNodeTreeBuilder(events, document).node(root, 0)
     except yaml.MarkedYAMLError as error:
         mark = error.problem_mark
         found = _get_character(text, mark)  # LibYAML's messages don't name it.
+        if found == "\t" and not client.before_28 and (spaced := _indent_comments(text)) != text:
+            return parse_first_document(spaced, document, client)
         problem = _build_syntax_problem(document, error.problem, mark, found=found)
         raise InvalidYaml(problem, _get_reported_line_number(error, client)) from None
     except yaml.reader.ReaderError as error:
         line = text.encode(errors="replace")[: error.position].count(b"\n") + 1
         place = Place(document.file, line, 1)
         raise InvalidYaml(document.problem("E001", error.reason, place)) from None
+
+
+def _indent_comments(text: str) -> str:
+    """Replace the tabs that go-yaml 3 skips: those between two lines of comments."""
+    return _COMMENT_BLOCK.sub(lambda block: block[1] + block[2].replace("\t", " "), text)
+
+
+def _refuse_question_marks(events: Iterator[Any]) -> Iterator[Any]:
+    """Pass the events on. In go-yaml, a `?` inside brackets ends an unquoted value."""
+    parents = []
+    for event in events:
+        if isinstance(event, yaml.CollectionStartEvent):
+            parents.append(event)
+        elif isinstance(event, yaml.CollectionEndEvent):
+            parents.pop()
+        is_unquoted = isinstance(event, yaml.ScalarEvent) and not event.style
+        if is_unquoted and "?" in event.value and parents and parents[-1].flow_style:
+            bracket = "]" if isinstance(parents[-1], yaml.SequenceStartEvent) else "}"
+            message = f"did not find expected ',' or '{bracket}'"
+            start = event.start_mark
+            mark = yaml.Mark("", 0, start.line, start.column + event.value.index("?"), None, 0)
+            raise ParserError(None, parents[-1].start_mark, message, mark)
+        yield event
 
 
 def _build_syntax_problem(
@@ -67,40 +97,6 @@ def _get_reported_line_number(error: Any, client: Client) -> int:
         marks.reverse()
     line = next((mark.line for mark in marks if mark is not None and mark.line), 0)
     return line + 1 if line and isinstance(error, ScannerError) else line
-
-
-class _PurePythonParser(yaml.BaseLoader):
-    """PyYAML's own parser with libyaml's rules for tabs, `?` and `:`, for builds without libyaml.
-
-    Its error messages remain PyYAML's.
-    """
-
-    _in_plain = False
-
-    def scan_to_next_token(self) -> None:
-        """Skip spaces and comments, and tabs that don't indent."""
-        super().scan_to_next_token()
-        while self.peek() == "\t" and (self.flow_level or not self.allow_simple_key):
-            self.forward()
-            super().scan_to_next_token()
-
-    def scan_plain(self) -> Any:
-        """Scan a plain (unquoted) scalar, and refuse `[a:]` as libyaml does."""
-        self._in_plain = True
-        token = super().scan_plain()
-        self._in_plain = False
-        if self.flow_level and self.peek() == ":" and self.peek(1) in ",[]{}":
-            raise ScannerError(None, token.start_mark, "found unexpected ':'", self.get_mark())
-        return token
-
-    def peek(self, index: int = 0) -> Any:
-        """Look ahead. In a plain scalar, treat `?` as a letter and a tab as a space."""
-        char = super().peek(index)
-        if self._in_plain and char == "?":
-            return "a"
-        if self._in_plain and char == "\t" and self.column + index > self.indent:
-            return " "
-        return char
 
 
 class _YamlNodeTreeBuilder:

@@ -14,6 +14,7 @@ from collections.abc import Callable
 
 from simswarm.hunt.swarm.failures import Failure, RunOutcome
 from simswarm.hunt.swarm.simplifications import FAULTS, ScenarioShrinker
+from simswarm.runner.faults.budget import keeps_quorum
 from simswarm.runner.seeds import SEEDS
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import format_scenario_data
@@ -30,9 +31,16 @@ def aim_faults(
     if failure.kind != "expectation" or not hit:
         return
 
+    may_overlap = sum(event.verb in FAULTS for event in scenario.events) > 1 and keeps_quorum(
+        scenario
+    )
+
     def reproduce(target: str, seed: int | None) -> tuple[Scenario, RunOutcome] | None:
         aimed = None if shrinker.is_past_deadline else _aim(scenario, hit, target, seed)
-        return None if aimed is None else shrinker.play(aimed)
+        # Several faults that follow their targets may hit more managers than the named nodes were.
+        if aimed is None or (may_overlap and not keeps_quorum(aimed)):
+            return None
+        return shrinker.play(aimed)
 
     failure = shrinker.result.find_matching_failure(failure)
     words = re.findall(r"[\w-]+", f"{failure.name} {failure.message}")
@@ -54,6 +62,8 @@ def aim_faults(
             kept = found
     if kept is not None:
         shrinker.best, shrinker.result = kept
+        if shrinker.on_best is not None:
+            shrinker.on_best(*kept, shrinker.runs)
 
 
 def _find_hit_nodes(scenario: Scenario, is_drawn: Callable[[Event], bool]) -> dict[int, str]:

@@ -71,8 +71,6 @@ class Frontend(NamedTuple):
     """Its context yields a callback that replaces the status line."""
     show_seeds: Callable[[], AbstractContextManager[Callable[[int, int], None]]]
     """Its context yields a callback that takes the number of finished seeds and their total."""
-    save_run: Callable[..., Path]
-    """Saves a run at a path or elsewhere, with metadata as keywords; returns the path used."""
 
 
 @dataclass
@@ -228,7 +226,7 @@ class Validator:
         self._save_real_run(done, name)
 
     def _save_real_run(self, done: Run, name: str) -> None:
-        path = self.frontend.save_run(done, self._get_bundle_path(name), live=True)
+        path = done.save(self._get_bundle_path(name), live=True)
         self.runs.append(read_real_run(Bundle(path)))
         reason = f" ({done.why_undecided})" if done.why_undecided else ""
         self.frontend.say(f"  {done.verdict}{reason}: {path}")

@@ -108,7 +108,7 @@ class _Dialogue:
                 self._poll = self._follow_events(request)
             else:
                 result = await self._control.send(request, self._text, may_take_time=True)
-                self._results.append(self._playground.session.mask.reveal(result))
+                self._results.append(self._playground.session.runner.mask.reveal(result))
         except ApiError as error:
             await require_daemon(self._invocation)
             self._results.append(CallFailed(Unavailable.code, error.message))

@@ -223,13 +223,10 @@ def _draw_runs(
         (x, min(bound, 0.96 * top)) for x, sample in points.items() for bound in sample.waited
     ]
     missing = [(x, top) for x, sample in points.items() if sample.partial or sample.unmeasured]
-    for places, options in (
-        (reached, {"s": 12, "marker": marker, "alpha": 0.45}),
-        (waited, {"s": 90, "marker": r"$\uparrow$"}),
-        (missing, {"s": 40, "marker": "X"}),
-    ):
+    marks = (reached, 12, marker, 0.45), (waited, 90, r"$\uparrow$", 1), (missing, 40, "X", 1)
+    for places, size, shape, alpha in marks:
         if places:
-            draw(*zip(*places, strict=True), **options)
+            draw([x for x, _ in places], [y for _, y in places], size, marker=shape, alpha=alpha)
 
 
 def _describe_runs(samples: Sequence[Sample]) -> str:

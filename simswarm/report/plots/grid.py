@@ -92,7 +92,9 @@ def plot_grid(
         labels = axis.get_ticklabels()
         lines = max(label.get_text().count("\n") + 1 for label in labels)
         if is_small and (axis is axes.yaxis or labels[0].get_rotation()):
-            axis.set_tick_params(labelsize=min(labels[0].get_size(), room / LINE_HEIGHT / lines))
+            axis.set_tick_params(
+                labelsize=min(float(labels[0].get_fontsize()), room / LINE_HEIGHT / lines)
+            )
     return drawing
 
 

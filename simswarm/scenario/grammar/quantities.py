@@ -38,6 +38,10 @@ _SEEDS = re.compile(r"(\d{1,18})\s*(?:\.\.\s*(\d{1,18}))?")
 _DECIMAL = re.compile(r"\d{1,9}(?:\.\d{1,9})?")
 MAX_RATE = 10_000
 """The maximum rate in requests per second; every request is simulated individually."""
+MAX_NODES = 10_000
+MAX_TASKS = 50_000
+MAX_PORTS = 25_000
+MAX_FIRINGS = 100_000
 MAX_CELLS = 10_000
 MAX_RUNS = 1_000_000
 """The maximum number of seeds, and of runs in a sweep; each run's result is kept in memory."""
@@ -87,6 +91,8 @@ def parse_percentage(value: object) -> Millionths:
             if 0 < value < 1:
                 as_fraction = format_percentage(round(value * WHOLE))
                 hint = f"did you mean '{as_fraction}' or '{get_source_text(value)}%'?"
+        elif _SHARE.fullmatch(with_point := str(value).replace(",", ".")):
+            raise invalid("E111", "decimals need a point", f"did you mean {with_point}?")
         raise invalid("E111", "a percentage needs a % sign, such as 5% or 0.1%", hint)
     millionths = parse_scaled_decimal(parsed[1], WHOLE // 100)
     if millionths > WHOLE:

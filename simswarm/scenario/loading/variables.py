@@ -35,16 +35,11 @@ from simswarm.docker.compose.variables import (
 )
 from simswarm.docker.flags import BadValue
 from simswarm.files.problems import Problem, did_you_mean
+from simswarm.files.secret_values import MIN_SECRET_LENGTH, is_password, looks_like_generated_secret
 from simswarm.files.yamltext import Path
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.copy import HIDDEN_PREFIX
-from simswarm.scenario.model.environment import (
-    MIN_SECRET_LENGTH,
-    Variable,
-    is_password,
-    looks_like_generated_secret,
-    read_variable,
-)
+from simswarm.scenario.model.environment import Variable, read_variable
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.redaction import redact
 from simswarm.scenario.text.env_files import (

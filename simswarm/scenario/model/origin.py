@@ -40,6 +40,8 @@ class Origin:
     """Variables from env files that nothing references. They are never serialized, but an event
     that is added later can use them.
     """
+    written_secrets: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
+    """The secrets of the stacks and events by fingerprint, with which a session answers clients."""
     included_variables: frozenset[str] = field(default=frozenset(), compare=False)
     """The variables that are part of an env file's values, which a locked scenario has expanded."""
     assumes: bool = field(default=False, compare=False)

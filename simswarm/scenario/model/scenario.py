@@ -287,7 +287,13 @@ class Scenario(SourceLocatedModel):
         return self._origin.document or Document("", self.file or "scenario")
 
     def with_first_leader(self, name: str = "") -> Self:
-        """Return a copy that names its first leader, if there is a choice; by default its own."""
+        """Return a copy that names its first leader, if there is a choice.
+
+        Args:
+            name: A manager. The default is the one that the scenario's seed chooses.
+
+        :meta private:
+        """
         cluster = self.cluster
         if not cluster.formed or cluster.managers == 1 or self.hunt is not None:
             return self

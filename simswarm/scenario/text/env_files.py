@@ -49,7 +49,7 @@ def parse_env_file(text: str) -> list[Assignment]:
     Raises:
         EnvFileSyntaxError: A line is not an assignment, a comment or blank, or needs a real shell.
     """
-    text = text.replace("\r\n", "\n")
+    text = text.replace("\r\n", "\n").replace("\r", "\n")
     assignments = []
     position = 0
     while position < len(text):

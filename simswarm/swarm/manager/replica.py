@@ -168,6 +168,8 @@ class Replica:
         """After a won election, the index to apply before leadership is announced."""
         self._under_way: _PendingProposal | None = None
         self._proposals = 0
+        self.has_dropped_large_write = False
+        """True once a write was too large for a Raft entry."""
         self._entropy = entropy.fork("successor")
         self._next_handover: Instant = 0
         """Earliest time at which a blocked store may cause another transfer of leadership."""
@@ -251,6 +253,7 @@ class Replica:
         proposal = Proposal(term * _PROPOSALS_PER_TERM + self._proposals, name, tuple(changes))
         data = self._out.share(codec.encode_proposal(self._out.share(proposal)))
         if len(data) > MAX_PROPOSAL_BYTES:
+            self.has_dropped_large_write = True
             self.store.drop(ProposalTooLarge(TOO_LARGE))
             return
         index = self.consensus.raw.propose(data)

@@ -77,4 +77,4 @@ def test_a_reader_with_data_of_its_own_is_not_pinned_apart_from_the_writer(tmp_p
     report = audited(tmp_path, {"app": APP, "backup": backup}, cluster=TWO_NODES)
     entries = {entry.finding.key: entry for entry in report.entries}
     assert [pin.services for pin in report.changes.pins] == [("app",)]
-    assert "pin app first" in entries["data-left-behind", "backup"].advice
+    assert "pin app to one node" in entries["data-left-behind", "backup"].advice

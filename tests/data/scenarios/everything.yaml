@@ -80,7 +80,7 @@ cluster:
 images:
   shop/web:1: {pull: 2s..5s, start: {p50: 400ms, p99: 2s}, healthy: 3s, stop: 1s, exit: {after: 40m, code: 3}}
   shop/web:2: {pull: missing, start: fail, healthy: never, exit: 1h}
-traffic: [{to: web, rate: 50/s, via: ingress}, {to: labels.live==true, rate: 10/m, via: vip}]
+traffic: [{to: shop_web, rate: 50/s, via: ingress}, {to: labels.live==true, rate: 10/m, via: vip}]
 events:
   - {id: first, at: 10s, note: begin}
   - {id: link, after: first + 5s, link: {from: managers, to: [w1, zone=a], loss: 5%, latency: 80ms, oneway: true}, for: 30s}
@@ -92,17 +92,17 @@ events:
   - {at: 4m, heal: m1}
   - {every: 30s, crash: "random(2, workers)", for: 10s}
   - {every: {period: 20s..40s, start: 1m, until: 5m, times: 3}, pause: leader, for: 2s}
-  - {id: edge, when: "services.web.running >= 4 && !(nodes.m1.up)", crash: {target: [running(web), labels.disk!=ssd], lose: disk}}
+  - {id: edge, when: "services.shop_web.running >= 4 && !(nodes.m1.up)", crash: {target: [running(shop_web), labels.disk!=ssd], lose: disk}}
   - {at: 5m, restart: all}
   - {at: 5m, resume: followers}
   - {at: 5m, deploy: {extra: {services: {tool: {image: "shop/tool:1"}}}}}
   - {at: 5m, deploy: {stack: {services: {tool: {image: "shop/tool:2"}}}, name: extra, prune: true}}
-  - {at: 5m, update: {service: web, image: shop/web:2, replicas: 5, env: {A: 1}, labels: {live: "false"}, limits: {memory: 128m}, update_config: {order: start-first}, force: true}}
-  - {at: 5m, update: {service: web, command: [a, b], constraints: [node.labels.disk == ssd], reservations: {cpus: 0.1}, rollback_config: {delay: 1s}, restart_policy: {condition: none}, stop_grace_period: 5s}}
-  - {at: 5m, scale: {web: 6, worker: 0}}
-  - {at: 5m, rollback: web}
-  - {at: 5m, remove: worker}
-  - {at: 5m, remove: {service: [worker, agent]}}
+  - {at: 5m, update: {service: shop_web, image: shop/web:2, replicas: 5, env: {A: 1}, labels: {live: "false"}, limits: {memory: 128m}, update_config: {order: start-first}, force: true}}
+  - {at: 5m, update: {service: shop_web, command: [a, b], constraints: [node.labels.disk == ssd], reservations: {cpus: 0.1}, rollback_config: {delay: 1s}, restart_policy: {condition: none}, stop_grace_period: 5s}}
+  - {at: 5m, scale: {shop_web: 6, other_worker: 0}}
+  - {at: 5m, rollback: shop_web}
+  - {at: 5m, remove: other_worker}
+  - {at: 5m, remove: {service: [other_worker, shop_agent]}}
   - {at: 5m, drain: w1, for: 1m}
   - {at: 5m, pause_node: w2}
   - {at: 5m, activate: [w1, w2]}
@@ -114,7 +114,7 @@ events:
   - {at: 5m, join: {node: m9, role: manager}}
   - {at: 5m, leave: w9}
   - {at: 5m, remove: w9}
-  - {at: 5m, docker: --host m1 service scale web=2}
+  - {at: 5m, docker: --host m1 service scale shop_web=2}
   - {at: 5m, docker: secret create late ./no-such-file}
   - {at: 5m, docker: {command: config create c c.txt, payload: {base64: aGVsbG8=}}}
   - {at: 5m, docker: {command: stack deploy -c x.yml more, stack: {services: {web: {image: web}}}}}
@@ -128,26 +128,26 @@ events:
   - {at: 5m, link: {to: m1, hold: true, oneway: true}, for: 3s}
   - {at: 5m, image: {shop/web:1: {healthy: never, exit: never}}, for: 1m}
   - {at: 5m, image: {name: "shop/web:1", stop: 30s}}
-  - {at: 5m, container: web.3}
-  - {at: 5m, container: {target: agent.w1, exit: 137}}
+  - {at: 5m, container: shop_web.3}
+  - {at: 5m, container: {target: shop_agent.w1, exit: 137}}
 nemesis: {between: 10m..12m, every: 8s..15s, pick: [crash, pause, slow, partition, link, disk, clock, operate], for: 3s..10s, keep_quorum: false}
 expect:
   - {name: all, converged: {after: first, within: 1m, stable: 5s}}
-  - converged: web
+  - converged: shop_web
   - leader_elected: 30s
   - leader_elected: {after: cut + 10s, within: 30s}
-  - availability: {service: web, min: 60%, max_downtime: 1s, failed_requests: 3, during: first..end}
-  - running: {service: web, at_least: 2, at_most: 8, during: link}
-  - running: {service: web, exactly: 6, image: shop/web:2, after: first, within: 1m}
-  - spread: {service: web, by: zone, max_difference: 2, after: nemesis, within: 1m}
-  - update: {service: web, state: completed, after: first, within: 5m}
+  - availability: {service: shop_web, min: 60%, max_downtime: 1s, failed_requests: 3, during: first..end}
+  - running: {service: shop_web, at_least: 2, at_most: 8, during: link}
+  - running: {service: shop_web, exactly: 6, image: shop/web:2, after: first, within: 1m}
+  - spread: {service: shop_web, by: zone, max_difference: 2, after: nemesis, within: 1m}
+  - update: {service: shop_web, state: completed, after: first, within: 5m}
   - raft: {leader_changes: 9, committed_lost: 0, during: nemesis}
-  - placement: {service: web, only: workers, never: [m1, zone=b], during: end}
-  - exposure: {secret: key, only: running(web), during: 1m..2m}
-  - {name: never none, always: "services['web'].running > 0", during: first..edge}
+  - placement: {service: shop_web, only: workers, never: [m1, zone=b], during: end}
+  - exposure: {secret: key, only: running(shop_web), during: 1m..2m}
+  - {name: never none, always: "services['shop_web'].running > 0", during: first..edge}
   - {never: "raft.leaders_in_same_term > 1", during: end}
-  - {eventually: "services.worker.running == 1 || nodes.exists(n, nodes[n].leader)", after: first, within: 2m}
-  - {at_end: "time > 60 && size(services.web.images) >= 0"}
+  - {eventually: "services.other_worker.running == 1 || nodes.exists(n, nodes[n].leader)", after: first, within: 2m}
+  - {at_end: "time > 60 && size(services.shop_web.images) >= 0"}
 sweep:
   seeds: [1..3, 7]
   grid: {events.link.link.loss: [1%, 5%], cluster.raft.tick: [1s, 500ms], 'images["shop/web:1"].pull': [1s]}

@@ -78,7 +78,7 @@ bug(
     changes="swarm.agent.task.TaskManager.remove",
     rule="the container of a removed task is removed",
     report=f"{MOBY}/issues/33218",
-)(lambda _, manager, at_once=False: None)
+)(lambda _, manager, **options: None)
 
 
 @bug(

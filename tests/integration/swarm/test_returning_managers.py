@@ -6,7 +6,7 @@ import simswarm
 from simswarm.report.story.story import Story
 from simswarm.runner.progress.quirks import Quirk
 
-SWARM = "simswarm: 1\ncluster: {managers: 3, workers: 0, node: {boot: 1s}}\n"
+SWARM = "simswarm: 1\ncluster: {leader: m1, managers: 3, workers: 0, node: {boot: 1s}}\n"
 
 
 @pytest.mark.parametrize(
@@ -56,7 +56,7 @@ def test_a_patch_waits_until_the_leader_reaches_the_rebooted_manager(seed):
 OUTAGES = """
 simswarm: 1
 begin: converged
-cluster: {managers: 3, workers: 1}
+cluster: {managers: 3, workers: 1, leader: m1}
 stack:
   services:
     db: {image: "db:1", deploy: {placement: {constraints: [node.hostname == m2]}}}

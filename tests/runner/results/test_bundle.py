@@ -99,7 +99,7 @@ def test_an_invalid_bundle_is_refused(tmp_path):
         Bundle(other)
     with zipfile.ZipFile(other, "w") as archive:
         archive.writestr("result.json", "{}")
-    with pytest.raises(BundleError, match=r"scenario.lock.yaml is missing"):
+    with pytest.raises(BundleError, match=r"meta.json is missing"):
         Bundle(other)
 
 

@@ -16,7 +16,8 @@ SCALE = "{id: it, at: 10s, scale: {api: 7}}"
 def run_events(events, *, latency, workers=3, seed=1, until=None):
     return simswarm.run(
         "simswarm: 1\nbegin: converged\n"
-        f"cluster: {{managers: 3, workers: {workers}, network: {{latency: {latency}}}}}\n"
+        f"cluster: {{managers: 3, leader: m1, workers: {workers}, "
+        f"network: {{latency: {latency}}}}}\n"
         "stack:\n  services:\n    api:\n      image: thesis/api:1\n      networks: [default]\n"
         "      deploy: {replicas: 6, placement: {constraints: [node.role==worker]}}\n"
         f"events: [{events}]\nexpect: [{{converged: {{after: it, within: 60s}}}}]\n",

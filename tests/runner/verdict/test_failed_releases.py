@@ -42,7 +42,8 @@ def test_a_rollback_leaves_the_run_undecided_and_says_how_to_allow_it():
     run = simswarm.run(build_scenario(BAD, expect=["converged: {after: bad}"]))
     assert (run.verdict, run.expectations[0].verdict) == ("undecided", "pass")
     assert run.unmet_premises[0].advice == (
-        f"the release of web was rolled back; to test that, expect `{ROLLED_BACK % ''}` "
+        f"the release of web was rolled back; to test that, "
+        f"expect `{ROLLED_BACK % ', after: bad'}` "
         "(if that is intended, add 'may_fail: true' to the event)"
     )
 

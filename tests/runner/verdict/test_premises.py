@@ -107,9 +107,9 @@ stack:
   three: {{services: {{db: {{image: "web:1"}}}}}}
 until: 10s
 expect:
-  - {{name: web, running: {{service: web, exactly: 1, within: 5s}}}}
-  - {{name: api, running: {{service: api, exactly: 1, within: 5s}}}}
-  - {{name: db, running: {{service: db, exactly: 1, within: 5s}}}}
+  - {{name: web, running: {{service: one_web, exactly: 1, within: 5s}}}}
+  - {{name: api, running: {{service: two_api, exactly: 1, within: 5s}}}}
+  - {{name: db, running: {{service: three_db, exactly: 1, within: 5s}}}}
 """)
     assert (found["web"][0], found["api"][0], found["db"][0]) == ("pass", "fail", "pass")
     assert found["api"][1].startswith("the stack 'two' was not deployed: ")

@@ -43,7 +43,7 @@ class Shop:
         self.pause: int | None = None
         self.gone = False
         self.unbound = False
-        self.now = 100
+        self.time = 100
         self.manager = TaskManager(self, task or build_task())
         self.manager.adopt(found)
         self.manager.advance()
@@ -53,7 +53,10 @@ class Shop:
         self.reported.append(task.status)
 
     def timestamp(self) -> int:
-        return self.now
+        return self.time
+
+    def now(self) -> int:
+        return self.time
 
     def run(self, manager, command) -> int:
         assert not self.running, "two commands at once"
