@@ -13,6 +13,7 @@ from pathlib import Path
 
 import simswarm
 from simswarm.cli.show import format_run_command
+from simswarm.report.story.story import Story
 from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace.scenario import EventFired
@@ -41,7 +42,10 @@ def find_opening_time(run: simswarm.Run) -> float:
     events = (
         record.t_ns for record in run.trace if isinstance(record, EventFired) and record.t_ns > 0
     )
-    return next(events, 0) / SECOND
+    fired = next(events, 0)
+    # The story tells a command only when the swarm has answered it, a moment later.
+    told = (line.t for line in Story().tell(run.trace) if fired <= line.t < fired + SECOND)
+    return next(told, fired) / SECOND
 
 
 def write_gallery(site: Path) -> None:

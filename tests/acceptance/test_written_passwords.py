@@ -41,13 +41,13 @@ services:
       - JWT_SECRET=${JWT_SECRET:-planted8}
       - DB_PASSWORD_FILE=/run/secrets/db
     labels: [registry.token=planted9]
-    logging: {driver: splunk, options: {splunk-token: planted10}}
+    logging: {driver: loki, options: {loki-token: planted10}}
 volumes:
   share: {driver_opts: {type: cifs, o: "username=me,password=planted11", device: "//nas/share"}}
 """
 SCENARIO = """\
 simswarm: 1
-cluster: {managers: 1, workers: 2}
+cluster: {managers: 1, workers: 2, log_drivers: [loki]}
 stack: stack.yml
 events:
   - {at: 5s, update: {service: web, env: {DB_PASSWORD: planted12}, labels: {app.secret: planted13}}}
@@ -63,14 +63,14 @@ COMMANDS = [
     "check shop.yaml",
     "run shop.yaml -v --out a --trace a.ndjson",
     "run shop.yaml --format junit --set stack.services.db.environment.ROOT_PASSWORD=planted19",
-    "run shop.yaml --out b --set stack.services.db.environment.POSTGRES_PASSWORD=planted20",
+    "run shop.yaml --out b --set stack.services.db.environment.PIN_PASSWORD=planted20",
     "diff a.swrun b.swrun",
     "view a.swrun --out page.html",
     "trace a.swrun",
     "shrink a.swrun",
     "sweep shop.yaml --seeds 1 -j1 --grid cluster.workers=1,2",
     "sweep shop.yaml --seeds 1 -j1 --grid stack.services.db.environment.PASS=planted21,planted22",
-    "hunt shop.yaml --set expect=[] --seeds 2 -j1 --shrink-for 1s",
+    "hunt shop.yaml --set expect=[] --set events=[] --seeds 2 -j1 --shrink-for 1s",
     "audit stack.yml -j1 --fix fixes.yml --save audit.html -v",
     "init stack.yml",
 ]

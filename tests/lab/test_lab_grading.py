@@ -490,3 +490,37 @@ def test_every_link_to_the_interpreter_is_visible(tmp_path, monkeypatch):
     link.symlink_to(sys.executable)
     monkeypatch.setattr(sys, "executable", str(link))
     assert link in find_visible_paths()
+
+
+@pytest.mark.slow
+def test_only_the_teachers_own_link_may_lead_to_a_submission(grade, tmp_path_factory, capsys):
+    Path("ada").mkdir()
+    Path("ada/src").symlink_to("..")
+    assert grade(SERVICE, submission="ada/src/mine.py:Node") == (2, None)
+    assert "ada/src is a symlink" in capsys.readouterr().err
+    course = tmp_path_factory.mktemp("home") / "course"
+    course.symlink_to(Path.cwd())
+    assert grade(SERVICE, submission=f"{course}/ada/src/mine.py:Node") == (2, None)
+    assert grade(SERVICE, submission=f"{course}/mine.py:Node")[0] == 0
+
+
+@pytest.mark.slow
+def test_a_submission_cannot_use_the_kernels_keyrings(isolation, grade):
+    source = """
+import ctypes, errno, os
+add_key = {"x86_64": 248, "aarch64": 217}[os.uname().machine]
+for call in range(add_key, add_key + 3):
+    assert ctypes.CDLL(None, use_errno=True).syscall(call, 0, 0, 0, 0, 0) == -1
+    assert ctypes.get_errno() == errno.ENOSYS, call
+"""
+    code, results = grade(SERVICE + source, trust=False)
+    assert code == 0, results["tests"][0]["output"]
+
+
+@pytest.mark.slow
+def test_the_report_in_the_results_has_no_control_characters(grade):
+    _, results = grade(r'raise ValueError("\x1b[2J\n::error::x")')
+    output = results["tests"][0]["output"]
+    assert "[2J" in output
+    assert "\x1b" not in output
+    assert "\n::error::" not in output

@@ -39,7 +39,8 @@ async def serve_page(
         ScenarioError: The setup of the opening lesson has failed.
     """
     if opening_lesson is not None and opening_lesson not in lessons:
-        lessons = [opening_lesson, *lessons]
+        # An address names its lesson, so a teacher's lesson replaces one with the same name.
+        lessons = [opening_lesson, *(one for one in lessons if one.name != opening_lesson.name)]
     with _listen(port) as listening:
         access = Access(port=listening.getsockname()[1], token=secrets.token_urlsafe(24))
         async with aclosing(Workspace(playground, lessons)) as workspace:

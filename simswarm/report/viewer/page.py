@@ -207,7 +207,9 @@ def _read_asset(name: str) -> str:
 
 def _render_heading(heading: Heading) -> str:
     """Render a heading as HTML. The class `answer` marks the parts hidden in prediction mode."""
-    parts = [f"<h1>{escape_html(heading.name)} <span>{escape_html(heading.title)}</span></h1>"]
+    kind = ' class="answer"' if heading.question else ""  # A title may answer the question.
+    title = f"<span{kind}>{escape_html(heading.title)}</span>"
+    parts = [f"<h1>{escape_html(heading.name)} {title}</h1>"]
     verdict = f"{_render_badge(heading.verdict)} {escape_html(heading.summary)}"
     details = [*map(_render_check, heading.checks), *map(escape_html, heading.notes)]
     if heading.assumptions:

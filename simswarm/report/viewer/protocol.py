@@ -31,6 +31,7 @@ def build_protocol_page(
     between: tuple[Instant, Instant] | None = None,
     at: Instant | None = None,
     at_step: int | None = None,
+    predict: bool = False,
 ) -> Page:
     """Build an HTML page that shows a run's protocol steps as a sequence diagram.
 
@@ -42,6 +43,7 @@ def build_protocol_page(
         at: Open at the last step up to this time. By default a failed run opens at its last step,
             any other run at its first.
         at_step: Open at the step with this position instead.
+        predict: Hide the verdict, and the steps after the selected one.
 
     Raises:
         InvalidSpec: there is no step in the window.
@@ -72,6 +74,7 @@ def build_protocol_page(
         "initial": [_serialize_state(initial[node]) if node in initial else None for node in nodes],
         "first": first,
         "opening": opening,
+        "predict": predict,
         "omitted": len(window) - len(shown),
         "steps": _serialize_steps(steps, shown, changes, set(unfolded)),
     }
@@ -80,7 +83,7 @@ def build_protocol_page(
         for number in unfolded
         if number in shown
     ]
-    return make_page([heading], data, plain[-PLAIN_STEPS:])
+    return make_page([heading], data, () if predict else plain[-PLAIN_STEPS:])
 
 
 def _serialize_steps(

@@ -12,6 +12,7 @@ from simswarm.report.phases import format_phases
 from simswarm.report.viewer.page import Check, Heading
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
+from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace.consensus import RaftLogChanged
 from simswarm.swarm.base.trace.record import TraceRecord
@@ -120,3 +121,9 @@ class Recording:
             or result.get("live", {}).get("undecided")
             or result.get("hunt", {}).get("verdict", "")
         )
+
+
+def require_time_in_run(at: Instant | None, end: Instant) -> None:
+    """Raise `InvalidSpec` if a page is to open after the end of its run."""
+    if at is not None and at > end:
+        raise InvalidSpec(f"{at / 1e9:g} s is out of range: the run ends at {end / 1e9:g} s")

@@ -157,15 +157,22 @@ def _summarize_traffic(
     if not flows:
         return None
     interval = 100 * (to_milliseconds(end) // (100 * MAX_POINTS) + 1)
-    counts: Counter[tuple[int, str, str]] = Counter()
+    counts: Counter[tuple[int, str, str, int]] = Counter()
+
+    def round_up(t: Instant) -> int:
+        return min(-(-to_milliseconds(t) // interval) * interval, to_milliseconds(end))
+
     for record in records:
         if isinstance(record, RequestFailed):
-            sent = to_milliseconds(record.t_ns - round(record.duration * SECOND))
-            until = min(-(-sent // interval) * interval, to_milliseconds(end))
-            counts[until, record.flow or record.service, record.error or ""] += 1
+            sent = round_up(record.t_ns - round(record.duration * SECOND))
+            flow = record.flow or record.service
+            counts[sent, flow, record.error or "", round_up(record.t_ns)] += 1
     rates = [f"{SECOND / flow.rate.interval:.4g}/s" for flow in flows]
     return {
         "flows": list(zip(list_flow_names(flows), rates, strict=True)),
         "interval": interval,
-        "failures": [[t, error, count, flow] for (t, flow, error), count in sorted(counts.items())],
+        "failures": [
+            [sent, error, count, flow, failed]
+            for (sent, flow, error, failed), count in sorted(counts.items())
+        ],
     }

@@ -95,7 +95,12 @@ def wait_until(condition: Callable[[], object]) -> None:
 
 @contextmanager
 def served_page(
-    nodes: int = 3, *, speed: float = 0, lessons: Sequence[Lesson] = (), port: int = 0
+    nodes: int = 3,
+    *,
+    speed: float = 0,
+    lessons: Sequence[Lesson] = (),
+    opening_lesson: Lesson | None = None,
+    port: int = 0,
 ) -> Iterator[ServedPage]:
     """Serve a new playground. At the default speed, time passes only inside commands."""
     scenario = load_start_scenario(nodes=[f"node{number + 1}" for number in range(nodes)])
@@ -116,7 +121,7 @@ def served_page(
                     playground,
                     port=port,
                     lessons=lessons,
-                    opening_lesson=None,
+                    opening_lesson=opening_lesson,
                     on_ready=lambda url: ready.set_result(ServedPage(url, playground, stop)),
                 )
 

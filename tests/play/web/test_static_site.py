@@ -105,6 +105,7 @@ def screen(tab):
 def start_lesson(tab, title):
     if tab.locator(".lesson-steps").is_visible():
         button(tab, "Leave the lesson").click()
+        button(tab, "Leave").click()
     tab.locator(".catalogue button").filter(has_text=title).click()
     button(tab, "Start lesson").click()
     tab.locator(".lesson-steps").wait_for()

@@ -672,3 +672,80 @@ events:
     assert re.search(r"m1 leads term \d+\. ", tab.inner_text(".moment"))
     assert "1m05.0s" in tab.inner_text(".story")
     assert tab.locator(".axis span").all_inner_texts()[:3] == ["0s", "1m", "2m"]
+
+
+def test_a_shift_of_microseconds_is_not_the_first_difference(visit):
+    text = "simswarm: 1\nstack: {services: {web: {image: 'web:1', deploy: {replicas: 6}}}}\n"
+    text += "events: [{at: 20s, crash: w1}]\nuntil: 50s"
+    slow, quick = (
+        simswarm.run(text, 1, set={"cluster.dispatcher_heartbeat": period})
+        for period in ("5s", "3s")
+    )
+    tab = visit(slow.view(quick))
+    assert float(tab.locator(".clock").first.inner_text().split()[0]) > 20
+    assert "only in B: w1 is down" in tab.inner_text(".controls")
+
+
+def test_a_failed_availability_opens_at_the_first_failed_request_of_its_window(visit):
+    events = (
+        "[{at: 3s, scale: {db: 0}}, {at: 6s, scale: {db: 1}}, {id: b, at: 15s, scale: {db: 0}}]"
+    )
+    text = re.sub("events: .*", f"events: {events}", CALLS)
+    text += "expect: [{availability: {flow: customers, failed_requests: 1%, during: b..b + 5s}}]"
+    tab = visit(simswarm.run(text, 1).view())
+    assert 15 <= float(tab.inner_text(".clock").split()[0]) < 18
+    assert "web → db" in tab.inner_text(".causes")
+
+
+def test_a_request_counts_as_failed_only_after_its_timeout_and_a_dead_node_cannot_crash(visit):
+    run = simswarm.run(REQUESTS.replace("crash: w1", "crash: m1") + "begin: converged", 1)
+    run.command = "simswarm run requests.yaml"
+    tab = visit(run.view(), "#t=10.5")
+    assert "; 0 failed so far" in tab.inner_text(".services")
+    assert "crash: w1" in tab.inner_text(".what-if code")
+    press(tab, "End")
+    assert not re.search(r"\b0 failed so far", tab.inner_text(".services"))
+
+
+def test_times_are_rounded_only_once(visit, outage):
+    assert visit(outage.view()).evaluate("formatTime(Math.ceil(101249.6))") == "101.2 s"
+
+
+def test_the_shortcuts_can_be_turned_off(visit, outage):
+    tab = visit(outage.view(), "#t=5")
+    tab.get_by_label("Shortcuts").uncheck()
+    assert press(tab, ".", "h") == "#t=5"
+    tab.get_by_role("button", name="+1 s").click()
+    assert press(tab) == "#t=6"
+
+
+def test_predicting_hides_the_title_and_the_later_raft_steps(visit):
+    run = simswarm.run("leader-crash", 1, set={"x-trace": "full"})
+    tab = visit(run.view(raft=True, predict=True, at="21s"))
+    assert run.scenario.title not in tab.inner_text("header")
+    assert "PASS" not in tab.inner_text("header")
+    expect(tab.locator("tbody tr").last).to_have_attribute("aria-selected", "true")
+    press(tab, "h")
+    expect(tab.locator("tbody tr").last).not_to_have_attribute("aria-selected", "true")
+    with pytest.raises(simswarm.SimswarmError, match="out of range"):
+        run.view(raft=True, at="9999s")
+
+
+@pytest.mark.parametrize("size", [(1280, 800), (1366, 650)])
+def test_the_controls_and_the_affected_nodes_of_a_large_swarm_are_in_view(visit, size):
+    calls = {f"s{n}": {"image": "s:1", "environment": {"A_HOST": f"s{n + 1}"}} for n in range(10)}
+    calls["s0"]["ports"] = ["80:80"]
+    scenario = {
+        "simswarm": 1,
+        "until": "8s",
+        "cluster": {"managers": 5, "workers": 25},
+        "stack": {"services": calls},
+        "traffic": [{"to": "s0", "rate": "1/s"}],
+        "events": [{"at": "5s", "crash": "w25"}],
+    }
+    tab = visit(simswarm.run(scenario, 1).view(at="6s"))
+    tab.set_viewport_size(dict(zip(("width", "height"), size, strict=True)))
+    for part in (".node.off", ".slider input", ".controls"):
+        expect(tab.locator(part)).to_be_in_viewport(ratio=0.99)
+    graph = tab.locator(".graph > svg")
+    assert graph.bounding_box()["width"] == pytest.approx(float(graph.get_attribute("width")), 0.01)

@@ -110,12 +110,12 @@ steps:
       A majority has stored the entry, so the swarm can change again. Waiting for the timer took
       seconds, but the vote only milliseconds. The lane "waits for" counts both as `election`.
 
-  - text: "Crash a second manager. Predict: can the last one lead the swarm alone?"
+  - text: "Crash `node3`, a second manager. Predict: can the last one lead the swarm alone?"
     node: node2
     command: sim crash node3
     layer: raft
     done_when:
-      cluster: "!nodes.node3.up && !nodes.node1.up"
+      cluster: "!nodes.node3.up && !nodes.node1.up && nodes.node2.up"
 
   - text: Watch the card of `node2`.
     wait_until: "`node2` has reacted"

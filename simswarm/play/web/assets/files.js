@@ -202,9 +202,13 @@ class FilesPanel {
   }
 
   onEditorKey(event) {
-    if (event.key !== "s" || !(event.ctrlKey || event.metaKey)) return;
+    const { value, selectionStart } = this.editor;
+    if (event.key === "s" && (event.ctrlKey || event.metaKey)) this.save();
+    else if (event.key === "Enter" && !event.isComposing) {
+      const [indentation] = value.slice(0, selectionStart).split("\n").at(-1).match(/^ */);
+      document.execCommand("insertText", false, `\n${indentation}`); // This can be undone.
+    } else return;
     event.preventDefault();
-    this.save();
   }
 
   /** Write the open file if it is modified. Resolve to false if that has failed. */

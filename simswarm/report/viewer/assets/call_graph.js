@@ -45,11 +45,10 @@ class CallGraph {
     this.element = html(
       "div",
       "calls",
-      svg(
-        "svg",
-        { viewBox, style: { "max-width": `${width}px` }, role: "img", "aria-label": description },
-        this.arrows,
-        this.shapes,
+      html(
+        "div",
+        { class: "graph", tabindex: 0, role: "img", "aria-label": description },
+        svg("svg", { viewBox, width, height }, this.arrows, this.shapes),
       ),
       html("div", {}, this.causes, legend.length > 1 && html("ul", "legend", legend)),
     );

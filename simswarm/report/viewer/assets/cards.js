@@ -38,7 +38,8 @@ const faultsOf = (node) =>
 
 /** Format a time as `125.0 s`, or as `2m05.0s` if the run, which lasts until `end`, is long. */
 function formatTime(t, end = 0, digits = 1) {
-  const seconds = (t / 1000).toFixed(digits);
+  // Milliseconds have been rounded up, which must not round up the tenths again.
+  const seconds = ((digits < 3 ? Math.max(t - 0.5, 0) : t) / 1000).toFixed(digits);
   if (!isLong(Math.max(t, end))) return `${seconds} s`;
   const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
   const text = `${hours}h${minutes}m${(seconds % 60).toFixed(digits)}s`;

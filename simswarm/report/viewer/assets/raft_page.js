@@ -6,8 +6,8 @@ const NEAR_ROWS = 10;
 const LOG_ENTRIES = 12; // entries in one line of a log
 
 class ProtocolPage {
-  constructor({ nodes, steps, initial, first, opening, omitted }) {
-    Object.assign(this, { nodes, steps, first, unfolded: false, rows: new Map() });
+  constructor({ nodes, steps, initial, first, opening, omitted, predict }) {
+    Object.assign(this, { nodes, steps, first, predict, unfolded: false, rows: new Map() });
     let states = initial;
     steps.forEach((step, position) => {
       if (step.state)
@@ -28,6 +28,7 @@ class ProtocolPage {
       ["Home", "First", () => this.seek(first)],
       ["End", "Last", () => this.seek(steps.at(-1).number)],
       ["a", "All steps", () => this.unfold(!this.unfolded)],
+      ["h", "Hide later steps", () => this.hideLaterSteps(!this.predict)],
     ]);
     this.body = html("tbody");
     this.arrows = svg("svg", { class: "arrows", "aria-hidden": true });
@@ -101,6 +102,12 @@ class ProtocolPage {
     this.show(this.current);
   }
 
+  hideLaterSteps(predict) {
+    this.predict = predict;
+    this.rows.clear();
+    this.show(this.current);
+  }
+
   show(step) {
     const takesFocus =
       document.activeElement === document.body || this.panel.contains(document.activeElement);
@@ -112,7 +119,9 @@ class ProtocolPage {
     const origin = this.steps[step.origin?.[0] - this.first];
     if (origin && !this.isVisible(origin)) this.rows.clear();
     for (const shown of [step, origin]) if (shown) shown.opened = true;
-    if (!this.rows.has(step.number)) this.drawRows(step, NEAR_ROWS);
+    if (this.predict || !this.rows.has(step.number)) this.drawRows(step, NEAR_ROWS);
+    document.body.classList.toggle("predict", this.predict);
+    this.buttons.get("h").setAttribute("aria-pressed", this.predict);
     this.buttons.get("a").setAttribute("aria-pressed", this.unfolded);
     this.drawState(step);
     this.markSelection(takesFocus && !isFirst);
@@ -122,7 +131,11 @@ class ProtocolPage {
 
   /** Draw the visible steps, or `reach` on each side of one if there are many; a gap is one row. */
   drawRows(centre, reach) {
-    const visible = this.steps.filter((step) => this.isVisible(step));
+    const steps = this.steps.slice(
+      0,
+      this.predict ? this.current.number - this.first + 1 : Infinity,
+    );
+    const visible = steps.filter((step) => this.isVisible(step));
     const count = visible.length > MAX_ROWS ? 2 * reach : visible.length;
     const start = clamp(visible.indexOf(centre) - reach, 0, visible.length - count);
     const drawn = visible.slice(start, start + count);
@@ -138,7 +151,7 @@ class ProtocolPage {
       );
       next = step.number - this.first + 1;
     }
-    setChildren(this.body, rows, this.foldRow(this.steps.slice(next)));
+    setChildren(this.body, rows, this.foldRow(steps.slice(next)));
   }
 
   /** Draw further steps if the first or last one that is drawn has come into view. */
@@ -230,7 +243,7 @@ class ProtocolPage {
         if (
           arrival !== null ||
           !this.heads.has(target) ||
-          (!dropped && step.t === this.steps.at(-1).t)
+          (!dropped && (this.predict || step.t === this.steps.at(-1).t))
         )
           continue;
         const reach = x(target) - x(step.node);
@@ -257,7 +270,7 @@ class ProtocolPage {
         arrival === null &&
           html(
             "span",
-            "alarm",
+            dropped ? "alarm" : "alarm answer",
             ` ✕ ${dropped ? `dropped: ${dropped}` : "not delivered by the end"}`,
           ),
       ),

@@ -30,8 +30,12 @@ class WhatIf {
     this.show(this.now);
   }
 
-  show(now) {
-    this.now = now;
+  /** Show the command for a time. `nodes` are the machines then, of which some may be off. */
+  show(now, nodes = this.nodes) {
+    Object.assign(this, { now, nodes });
+    const isUp = (name) => nodes.some((node) => node?.name === name && !node.outage);
+    for (const option of this.node.options) option.disabled = !isUp(option.value);
+    if (!isUp(this.node.value)) this.node.value = this.names.find(isUp) ?? this.node.value;
     updateChildren(
       this.text,
       `${this.command} --fork-at ${now / 1000}s --with 'crash: ${this.node.value}'`,
@@ -39,20 +43,15 @@ class WhatIf {
     updateChildren(this.button, "Copy");
   }
 
-  async copy() {
+  copy() {
     getSelection().selectAllChildren(this.text);
-    try {
-      await navigator.clipboard.writeText(this.text.textContent);
-      updateChildren(this.button, "Copied");
-    } catch {
-      // A page in a notebook's frame has no clipboard, but the user can copy the selection.
-      updateChildren(this.button, "Selected");
-    }
+    // Unlike the Clipboard API, this also works in a sandboxed frame.
+    updateChildren(this.button, document.execCommand("copy") ? "Copied" : "Selected");
   }
 }
 
 class SwarmPage {
-  constructor({ runs, parting, opening, predict, command }) {
+  constructor({ runs, parting, difference, opening, predict, command }) {
     const pair = runs.length > 1;
     const end = (this.end = Math.max(1, ...runs.map((run) => run.end)));
     const seek = (t) => this.seek(t);
@@ -108,7 +107,7 @@ class SwarmPage {
           "div",
           "controls",
           [...this.buttons.values()],
-          pair && parting === null && "The two traces are equal.",
+          pair && html("span", "answer", difference ?? "The two runs show no difference."),
           legend,
         ),
       ),
@@ -119,6 +118,7 @@ class SwarmPage {
       if (Number.isFinite(t)) this.show(t, link.has("predict"));
       else if (link.has("predict")) this.show(0, true);
       else this.show(opening, predict);
+      for (const view of this.views) view.revealAffectedNode();
     });
   }
 
@@ -129,8 +129,8 @@ class SwarmPage {
     document.body.classList.toggle("predict", predict);
     this.buttons.get("h").setAttribute("aria-pressed", predict);
     this.timeline.show(now);
-    this.whatIf?.show(now);
     for (const view of this.views) view.show(now, predict);
+    this.whatIf?.show(now, this.views[0].nodes);
   }
 
   /** Show the state at a point in time, and store that time in the URL. */

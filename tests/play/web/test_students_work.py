@@ -1,0 +1,127 @@
+"""A lesson can be taken by keyboard and by ear, and nothing that a student made is lost."""
+
+from __future__ import annotations
+
+import pytest
+from playwright.sync_api import expect
+
+from simswarm.play.lessons import load_lesson, load_shipped_lessons
+from tests.play.web.page import button, card
+from tests.play.web.served import SERVICE, SWARM, served_page
+
+pytestmark = pytest.mark.slow
+
+RECORD_NEWS = """id => {
+  const region = document.getElementById(id);
+  window.heard = [];
+  new MutationObserver(() => heard.push(region.textContent))
+    .observe(region, { childList: true, characterData: true, subtree: true });
+}"""
+
+
+def assert_focus_is_visible(tab):
+    expect(tab.locator(":focus")).to_be_in_viewport()
+
+
+def count_heard(tab, text):
+    return sum(text.replace("`", "") in news for news in tab.evaluate("heard"))
+
+
+def test_each_step_and_explanation_is_announced_once_and_the_focus_follows(tab):
+    lesson = load_lesson("failover")
+    with served_page(lessons=[lesson]) as server:
+        tab.goto(server.url)
+        tab.locator(".catalogue button").wait_for()
+        tab.evaluate(RECORD_NEWS, "guide-news")
+        tab.locator(".catalogue button").press("Enter")
+        button(tab, "Start lesson").press("Enter")
+        text = tab.locator(".current > div > p").first
+        expect(text).to_be_focused()
+        for number, step in enumerate(lesson.steps[:4]):  # Two commands and two waits.
+            if step.command:
+                tab.locator(".current .try").press("Enter")
+            else:
+                tab.locator(".current .play").focus()
+            tab.keyboard.press("Enter")
+            expect(tab.locator(".lesson-steps .done")).to_have_count(number + 1)
+            assert_focus_is_visible(tab)
+            assert count_heard(tab, lesson.steps[number + 1].text) == 1
+            assert not step.explanation or count_heard(tab, step.explanation) == 1
+            if not step.command:
+                expect(text).to_be_focused()
+                tab.keyboard.press("Enter")  # This must not skip the prediction.
+                expect(button(tab, "Resume")).to_be_visible()
+        assert count_heard(tab, lesson.steps[0].text) == 1
+
+
+def test_the_story_is_announced_only_when_it_goes_on(tab, server):
+    server.run(f"{SWARM}\n{SERVICE}\nsleep 5")
+    tab.goto(server.url)
+    card(tab, "node3").wait_for()
+    expect(tab.locator("#event-news")).to_be_empty()
+    button(tab, "Crash node3").dblclick()
+    expect(tab.locator("#event-news")).to_contain_text("node3")
+    assert "sim restart" not in server.read_screen()
+
+
+def test_a_second_activation_of_continue_does_not_rewind_to_the_start(tab, server):
+    server.run(f"{SWARM}\nsleep 9")
+    tab.goto(server.url)
+    tab.get_by_role("slider").press("ArrowLeft")
+    tab.locator("#rewind").focus()
+    tab.locator("#rewind").evaluate("button => { button.click(); button.click(); }")
+    expect(tab.locator("#past")).to_be_hidden()
+    assert_focus_is_visible(tab)
+    expect(tab.locator(".console:visible [role=log]")).to_contain_text("sim rewind")
+    assert "--to 0s" not in server.read_screen()
+
+
+def test_a_lesson_keeps_the_students_file_under_another_name(tab):
+    lesson = next(one for one in load_shipped_lessons() if "stack.yml" in one.files)
+    with served_page(lessons=[lesson]) as server:
+        server.run("echo mine > stack.yml")
+        tab.goto(server.url)
+        tab.click(".catalogue button")
+        button(tab, "Start lesson").click()
+        expect(tab.locator("#notice")).to_contain_text("Your stack.yml is now stack.mine.yml")
+        assert server.call("lesson", position=0) == {}  # The lesson's own file needs no copy.
+        server.run("echo changed > stack.yml")
+        assert server.call("lesson", position=0) == {"/root/stack.yml": "/root/stack.mine1.yml"}
+        assert server.playground.files.read("/root/stack.mine.yml") == b"mine\n"
+
+
+def test_an_earlier_address_and_leaving_ask_first(tab):
+    with served_page(lessons=[load_lesson("failover")]) as server:
+        server.call("lesson", position=0, step=3)
+        done = tab.locator(".lesson-steps .done")
+        tab.goto(server.url.replace("#", "?lesson=failover&step=1#"))
+        button(tab, "Cancel").click()
+        expect(done).to_have_count(2)
+        button(tab, "Leave the lesson").click()
+        button(tab, "Cancel").click()
+        expect(done).to_have_count(2)
+        button(tab, "Leave the lesson").press("Enter")
+        button(tab, "Leave").press("Enter")
+        expect(tab.locator(".suggestion p")).to_be_focused()
+        assert "can't rewind" not in server.run("sim rewind --to 0s")
+
+
+def test_a_teachers_lesson_replaces_the_built_in_one_of_its_name(tab):
+    shipped = load_lesson("failover")
+    own = shipped.model_copy(update={"title": "Our failover"})
+    with served_page(lessons=[shipped], opening_lesson=own) as server:
+        tab.goto(server.url)
+        expect(tab.locator(".guide-heading h2")).to_have_text("Our failover")
+        tab.reload()
+        expect(tab.locator(".guide-heading h2")).to_have_text("Our failover")
+        assert [entry["title"] for entry in server.call("poll")["catalogue"]] == ["Our failover"]
+
+
+def test_enter_in_the_editor_keeps_the_indentation(tab, server):
+    server.run("printf 'services:\\n  web:' > stack.yml")
+    tab.goto(server.url)
+    tab.get_by_role("tab", name="Files").click()
+    editor = tab.get_by_label("content of the file")
+    expect(editor).to_have_value("services:\n  web:")
+    editor.press("Enter")
+    expect(editor).to_have_value("services:\n  web:\n  ")
