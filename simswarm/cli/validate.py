@@ -159,6 +159,8 @@ def validate(
                 "simswarm", "docker", on, allow_privileges=allow_privileges
             )
             check = partial(check_before_run, file, settings)
+            if set(wanted) != {"simulated"}:  # A real run can't be repeated.
+                check_writable(validator.folder / f"{scenario.name}.swrun")
             validator.perform_real_runs(wanted, options, check, runs)
         if "simulated" in wanted:
             validation = validator.simulate_and_evaluate(chosen, workers)
@@ -227,7 +229,6 @@ def _create_validator(scenario: Scenario, folder: Path) -> Validator:
     """Return a validator that shows its progress in the terminal."""
     from simswarm.live.validate.procedure import Frontend, Validator
 
-    check_writable(folder / f"{scenario.name}.swrun")  # A real run can't be repeated.
     frontend = Frontend(
         say=print_status,
         say_problem=lambda message, style: print_status(*split_message(message), style=style),

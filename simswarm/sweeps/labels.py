@@ -78,7 +78,10 @@ def choose_line_styles(groups: Mapping[str, Sequence[Row]], paths: Sequence[str]
     for first, second in (varied, varied[::-1]):
         if len(values[first]) <= len(COLOURS) and len(values[second]) <= len(DASHES):
             return {
-                label: (values[first].index(rows[0][first]), values[second].index(rows[0][second]))
+                label: (
+                    values[first].index(str(rows[0][first])),
+                    values[second].index(str(rows[0][second])),
+                )
                 for label, rows in groups.items()
             }
     return {}

@@ -37,7 +37,7 @@ def set_up(directory, **keys):
     ("keys", "reason"),
     [
         ({"healthcheck": {"test": "true", "interval": "9999h"}}, "waits 9999h"),
-        ({"deploy": {"replicas": 100_000}}, "has 100,000 replicas"),
+        ({"deploy": {"replicas": 40_000}}, "has 40,000 replicas"),
     ],
 )
 def test_every_format_names_a_skipped_service(tmp_path, keys, reason):

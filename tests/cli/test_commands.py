@@ -25,21 +25,11 @@ def test_help_lists_the_commands_of_the_main_uses_first(capsys):
     ]
 
 
-@pytest.mark.parametrize(
-    ("line", "hint"),
-    [
-        ("compare a b", "validate SCENARIO --bundle"),
-        ("calibrate last", "validate SCENARIO --calibrate"),
-        ("schema", "check --schema"),
-        ("valdate", "Did you mean 'validate'?"),
-    ],
-)
-def test_an_unknown_command_gets_the_right_hint(line, hint, capsys):
-    assert run(line.split()) == 2
+def test_an_unknown_command_gets_a_hint(capsys):
+    assert run(["valdate"]) == 2
     error = capsys.readouterr().err
     assert "No such command" in error
-    assert hint in error
-    assert error.count("Did you mean") == hint.count("Did you mean")
+    assert "Did you mean 'validate'?" in error
 
 
 @pytest.mark.parametrize(

@@ -33,18 +33,20 @@ def sweep(tmp_path: Path) -> Path:
 @pytest.mark.parametrize("options", [[], ["--by=pull"]], ids=["ecdf", "band"])
 def test_a_plot_repeats_the_notes_of_each_cell(sweep, capsys, options):
     run(["plot", str(sweep), f"--out={sweep / 'figure'}", *options])
-    for text in (capsys.readouterr().err, (sweep / "figure.svg").read_text()):
-        assert f"pull=missing, managers=3: {ROLLED_BACK} in 1 run" in text
+    printed = capsys.readouterr().err
+    assert f"{ROLLED_BACK} in 1 run with pull=missing, managers=3" in printed
+    for text in (printed, (sweep / "figure.svg").read_text()):
         assert text.count(ROLLED_BACK) == 1
         assert "pooled" not in text
 
 
-def test_a_note_of_every_cell_appears_once(sweep):
+def test_a_note_of_every_cell_appears_once(sweep, capsys):
     rows = [{"cell": cell, "seed": 1, "notes": [ROLLED_BACK]} for cell in range(3)]
     (sweep / "journal.ndjson").write_text("".join(f"{json.dumps(row)}\n" for row in [{}, *rows]))
     run(["plot", str(sweep)])
     figure = (sweep / "converged-ecdf.svg").read_text()
-    assert f"{ROLLED_BACK} in 1 run of every cell" in figure
+    assert f"{ROLLED_BACK} in 1 run of every cell" in capsys.readouterr().err
+    assert f"{ROLLED_BACK} in 3 runs" in figure
     assert figure.count(ROLLED_BACK) == 1
 
 

@@ -105,4 +105,4 @@ def test_a_huge_grid_is_refused_before_its_cells_are_loaded(tmp_path, monkeypatc
     values = ",".join(map(str, range(1, 102)))
     grid = [f"--grid=cluster.{key}={values}" for key in ("managers", "workers", "task_history")]
     assert run(["sweep", "leader-crash", *grid]) == 2
-    assert "at most 1,000,000 runs" in capsys.readouterr().err
+    assert "at most 10,000 cells" in capsys.readouterr().err

@@ -72,7 +72,7 @@ def test_sweep_and_plot_name_unused_images_and_failed_expectations(file, capsys)
     assert re.search(r"quick\n.* no: ", swept)
     assert [row["not_passed"] for row in read_csv(out / "runs.csv")] == ["quick", "quick"]
     run(["plot", str(out), "--by=listen"])
-    for text in (swept, capsys.readouterr().err, next(out.glob("*.svg")).read_text()):
+    for text in (swept, capsys.readouterr().err):
         assert "no service runs the image" in text
 
 

@@ -352,6 +352,8 @@ def test_dockers_swarm_is_not_asked_for_privileges_without_permission(
     api, spec = AsyncMock(), ServiceSpec("web", task)
     api.get.return_value = {
         "ID": "id",
+        "Version": {"Index": 2},
+        **dict.fromkeys(("CreatedAt", "UpdatedAt"), "2027-01-01T00:00:00Z"),
         "Spec": {"Name": "web", "TaskTemplate": {"ContainerSpec": {}}},
     }
     translator = Translator(api, "m1", Directory({}, allow_privileges=allowed), ClusterSpec())

@@ -204,7 +204,7 @@ def test_without_a_browser_the_pictures_of_the_viewer_are_kept(tmp_path, monkeyp
     monkeypatch.setattr("sys.argv", ["pictures"])
     sweep = simswarm.sweep
     monkeypatch.setattr(
-        simswarm, "sweep", lambda name, seeds, grid: sweep(name, seeds=2, grid=grid)
+        simswarm, "sweep", lambda name, seeds=None, grid=None: sweep(name, seeds=2, grid=grid)
     )
     kept = [tmp_path / "viewer.png", tmp_path / "calls.png", tmp_path / "playground.png"]
     kept += [tmp_path / f"gallery-{name}.png" for name in pictures.PICTURED_DEMOS]

@@ -97,11 +97,11 @@ def test_the_scheduler_places_every_task(services):
         service(mode="global") | HOST_PORT,
         service(mode="replicated-job", replicas=20, per_node=1),
         service("node.hostname == db", replicas=7, per_node=1),
-        service(replicas=100_000, per_node=1),
+        service(replicas=50_000, per_node=1),
         service("node.hostname != w7"),
         service("node.hostname == m5", "node.role == worker"),
         service("node.hostname == w999"),
-        service(replicas=100_000, reserves={"memory": "9000000g"} | gpus(2**30)),
+        service(replicas=50_000, reserves={"memory": "9000000g"} | gpus(2**30)),
         service(reserves=gpus(1, kind='a"].[')),
     ],
 )

@@ -250,7 +250,7 @@ lines"
 H=last"""
     assert dict(parse_env_file(text)) == {
         "A": "1",
-        "B": 'x y\n"z"',
+        "B": 'x y\\n"z"',
         "C": "$$literal",
         "D": "a b",
         "E": "",

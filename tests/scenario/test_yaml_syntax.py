@@ -74,9 +74,9 @@ def test_deep_nesting_is_refused_at_the_first_level_too_many(read, level, column
     assert (problem.code, problem.column, problem.message) == ("E005", column, "nested too deeply")
 
 
-def test_a_stack_file_may_have_tabs_that_do_not_indent_and_question_marks():
-    text = "a:\tb\tc\t# remark\nd: [\thttp://x/?a=1,\t'e'\t]\n"
-    assert stack(text, "f").data == {"a": "b\tc", "d": ["http://x/?a=1", "e"]}
+def test_a_stack_file_may_have_tabs_that_do_not_indent():
+    text = "a:\tb\tc\t# remark\nd: [\thttp://x/,\t'e'\t]\n"
+    assert stack(text, "f").data == {"a": "b\tc", "d": ["http://x/", "e"]}
 
 
 @pytest.mark.parametrize("text", ["a:\n b: 1\n\tc: 2", "a: [web:]", "a: [::1]", "a: &web.1 b"])

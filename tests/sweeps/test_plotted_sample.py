@@ -52,7 +52,7 @@ def test_each_run_is_marked_at_the_x_of_its_median():
     assert all(mark.get_offset_transform() == figure.axes[0].transData for mark in marks)
     notes = figure.legends[0].get_title().get_text()
     assert "3 runs per point" in notes
-    assert "at 2: 1 run > 20 s" in notes
+    assert "arrow: 1 run > 20 s" in notes
 
 
 def test_a_sweep_orders_its_phases_as_most_runs_do():

@@ -130,8 +130,8 @@ def test_a_band_is_to_scale_and_counts_the_runs_that_it_cant_show():
         (4, 4, 4),
         (5, None, None),
     ]
-    notes = drawing.figure.legends[0].get_title().get_text().splitlines()
-    assert {"at 1%: 1 partial", "at 10%: 2 runs > 60 s"} <= set(notes)
+    notes = drawing.figure.legends[0].get_title().get_text().replace("\n", " ")
+    assert "arrow: 2 runs > 60 s · cross: 1 run without a value" in notes
     assert axes.collections[0].get_paths()[0].vertices.max(axis=0).tolist() == [1, 4]
 
 

@@ -176,6 +176,7 @@ def parse_event(session: Session, body: JsonObject) -> Event:
     trigger = {} if body.keys() & {"after", "every", "when"} else {"at": "0s"}
     events = [*({"at": "0s", **event} for event in earlier), trigger | body]
     loaded = load_data(data | {"events": events})
+    session.runner.mask.secrets |= loaded.origin.written_secrets
     if depends_on_gossip(loaded) and not scenario.cluster.gossip:
         raise ApiError(
             400, "the event requires gossip; restart the server with --set cluster.gossip=on"

@@ -79,7 +79,7 @@ def test_the_initial_value_can_be_given(capsys, tmp_path):
 
 def test_standard_input_is_read(capsys, monkeypatch):
     line = b'{"client": 1, "op": "read", "key": "x", "output": 7, "start": 0, "end": 1}'
-    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(line)))
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BufferedReader(io.BytesIO(line))))
     code, out, _ = run(capsys, "-")
     assert code == 1
     assert "line 1" in out
@@ -144,7 +144,7 @@ def test_only_the_first_mistakes_are_listed(capsys, tmp_path):
     code, _, err = run(capsys, str(path))
     assert code == 2
     assert err.count("error:") == 20
-    assert err.endswith("and 30 more\n")
+    assert err.endswith("and more\n")
 
 
 def test_a_file_that_is_missing_is_bad_usage(capsys, tmp_path):

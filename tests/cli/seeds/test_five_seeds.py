@@ -67,7 +67,7 @@ def test_every_format_names_the_seeds(cli):
         result = json.loads(output if format == "json" else output.splitlines()[-1])
         assert (result["seed"], result["passed_seeds"]) == (UNLUCKY_SEED, [1, 2, 3])
     named = f"(with seed {UNLUCKY_SEED}; seeds 1, 2 and 3 passed)"
-    assert cli("lucky.yaml", "--format", "github")[1].rstrip().endswith(named)
+    assert cli("lucky.yaml", "--format", "github")[1].partition("%0A")[0].endswith(named)
     case = ElementTree.fromstring(cli("lucky.yaml", "--format", "junit")[1]).find(".//testcase")
     assert case.get("name") == "elsewhere"
     assert case.find("failure").get("message").endswith(named)

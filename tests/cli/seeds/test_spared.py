@@ -264,7 +264,9 @@ def test_one_line_names_the_leader_and_the_replica_until_its_advice_is_followed(
     # m2 becomes suitable only after the placement, so every seed spares the replica.
     events = "{at: 1s, label: {m2: {zone: c}}}, {at: 2s, crash: m2}"
     services = {"db": constrain("node.labels.zone == c")}
-    scenario = build_scenario(events, services, managers=3, workers=0, leader="m1")
+    scenario = build_scenario(
+        events, services, cluster={"managers": 3, "workers": 0, "leader": "m1"}
+    )
     line = (
         "  a manager was lost, but never the leader; no fault hit the only replica of db: "
         "also test with `m1` or its zone, and with `running(db)` as target\n"

@@ -49,7 +49,7 @@ def take_snapshot(workspace: Workspace) -> str:
         earliest_rewind=playground.earliest_rewind,
         files={path: playground.files.read(path) for path in paths},
         payloads=list(playground.engines.state.payloads.items()),
-        secrets=playground.session.mask.secrets,
+        secrets=playground.session.runner.mask.secrets,
         transcripts={
             node: workspace.find_console(node).transcript.read_after(0)[-_KEPT_ENTRIES:]
             for node in playground.nodes
@@ -70,7 +70,7 @@ async def restore_snapshot(json: str, files: MemoryFiles, lessons: Sequence[Less
     await playground.__aenter__()  # The session lasts as long as the worker.
     playground.earliest_rewind = snapshot.earliest_rewind
     playground.engines.state.payloads.update(snapshot.payloads)
-    playground.session.mask.secrets.update(snapshot.secrets)
+    playground.session.runner.mask.secrets.update(snapshot.secrets)
     workspace = Workspace(playground, lessons)
     for node, entries in snapshot.transcripts.items():
         console = workspace.find_console(node)
