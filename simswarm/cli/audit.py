@@ -193,11 +193,11 @@ def audit(
         simswarm audit stack.yml --fix fixes.yml --save audit.html
     """
     from simswarm.audits.inputs.options import InputOptions
-    from simswarm.audits.inputs.stack_selection import StackArgument
     from simswarm.audits.inputs.versions import read_versions
     from simswarm.audits.report import Threshold
     from simswarm.cli.audit_fixes import plan_override_files, read_earlier_labels
     from simswarm.parallel.executor import open_workers
+    from simswarm.scenario.loading.stack_arguments import StackArgument
 
     start_time = time.monotonic()
     nodes = dict[str, str]()

@@ -15,7 +15,7 @@ from simswarm.files.userfiles import check_outputs
 from simswarm.quoting import format_path
 
 if TYPE_CHECKING:
-    from simswarm.audits.inputs.stack_selection import StackArgument
+    from simswarm.scenario.loading.stack_arguments import StackArgument
 
 FILE = Annotated[
     str, typer.Argument(metavar="FILE", help="A scenario file, or the name of a built-in scenario.")
@@ -179,7 +179,7 @@ def format_options(values: Mapping[str, object]) -> list[str]:
 
 def parse_stack_argument(text: str) -> StackArgument:
     """Parse `[NAME=]FILE[,FILE...]`."""
-    from simswarm.audits.inputs.stack_selection import (
+    from simswarm.scenario.loading.stack_arguments import (
         STACK_NAME,
         StackArgument,
         split_file_list,

@@ -159,7 +159,7 @@ def validate(
                 "simswarm", "docker", on, allow_privileges=allow_privileges
             )
             check = partial(check_before_run, file, settings)
-            if set(wanted) != {"simulated"}:  # A real run can't be repeated.
+            if any(column != "simulated" for column in wanted):  # A real run can't be repeated.
                 check_writable(validator.folder / f"{scenario.name}.swrun")
             validator.perform_real_runs(wanted, options, check, runs)
         if "simulated" in wanted:

@@ -180,6 +180,16 @@ def test_a_node_that_is_no_longer_slow_prolongs_nothing():
     assert get_end(run(slow, expect=[AVAILABLE])) < 15
 
 
+def test_the_end_after_a_slow_step_does_not_depend_on_summaries():
+    slow = {"at": "1s", "slow": {"target": "w1", "service_time": "3s"}, "for": "1s"}
+    scenario = run(slow, expect=[AVAILABLE]).scenario
+    plain, summarized = (
+        ScenarioRunner(scenario, RunOptions(keeps_summaries=keeps)).run() for keeps in (False, True)
+    )
+    assert get_end(plain) == get_end(summarized)
+    assert plain.digest == summarized.digest
+
+
 def test_an_endless_fault_prolongs_nothing():
     kill = {"every": "4s", "container": {"target": "web.1", "exit": 1}, "may_fail": True}
     assert get_end(run(kill, expect=[AVAILABLE])) < 70

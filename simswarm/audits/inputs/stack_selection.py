@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import posixpath
-import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -18,27 +17,21 @@ from simswarm.docker.compose.client import NEWEST_CLIENT, client
 from simswarm.docker.compose.yaml import StackDocument
 from simswarm.files.problems import ScenarioErrors
 from simswarm.files.yamltext import Document
+from simswarm.scenario.loading.stack_arguments import (
+    NAMED_FORM,
+    StackArgument,
+    require_valid_names,
+    split_file_list,
+)
 from simswarm.scenario.loading.stack_files import FOLDER
 from simswarm.scenario.loading.stacks import NamespacedFiles
 from simswarm.scenario.secrets_configs import Namespace
 from simswarm.scenario.text.files import read_text
 from simswarm.swarm.base.errors import ScenarioError
 
-STACK_NAME = re.compile(r"[A-Za-z0-9]+([-_]+[A-Za-z0-9]+)*")
-"""The stack names with which Docker accepts the names of the services."""
-_NAMED_FORM = "NAME=FILE, as in: wiki=wiki.yml forum=forum.yml"
-
 Files: TypeAlias = str | Path | Sequence[str | Path]
 Stacks: TypeAlias = Files | Mapping[str, Files]
 """The stacks in a Python call: a file, files to merge, or the files by stack name."""
-
-
-class StackArgument(NamedTuple):
-    """The files of one stack, as the user specified them."""
-
-    paths: tuple[Path, ...]
-    name: str = ""
-    """The stack's name, or "" if the user didn't give one."""
 
 
 class NameChange(NamedTuple):
@@ -57,23 +50,6 @@ class OldStacks(NamedTuple):
     """The first file of each old stack that has no current version."""
     name_changes: Sequence[NameChange] = ()
     """The matched stacks whose two versions have different names."""
-
-
-def split_file_list(text: str) -> tuple[Path, ...]:
-    """Split `a.yml,b.yml` into its files, as Docker does for the value of `-c`.
-
-    Raises:
-        ScenarioError: A file name is empty.
-    """
-    if os.path.exists(text):
-        return (Path(text),)
-    names = text.split(",")
-    if not all(name.strip() for name in names):
-        raise ScenarioError(
-            f"'{text}' contains an empty file name; to merge files, join them with a comma and "
-            "no space: a.yml,b.yml"
-        )
-    return tuple(map(Path, names))
 
 
 def list_stack_arguments(stacks: Stacks) -> list[StackArgument]:
@@ -206,22 +182,5 @@ def _require_files(stacks: Sequence[StackArgument], options: InputOptions) -> No
         build_file_allowlist((), paths)
     if directory := next(filter(os.path.isdir, paths), None):
         raise ScenarioError(
-            f"{directory} is a directory; give a stack file, or each of several as {_NAMED_FORM}"
+            f"{directory} is a directory; give a stack file, or each of several as {NAMED_FORM}"
         )
-
-
-def require_valid_names(stacks: Sequence[StackArgument], *, is_name_needed: bool) -> None:
-    """Raise `ScenarioError` if the name of a stack is invalid, repeated, or needed but missing."""
-    names = [stack.name for stack in stacks]
-    for paths, name in stacks:
-        if not name and is_name_needed:
-            raise ScenarioError(
-                f"{paths[0]} needs a stack name, since there are several stacks; write "
-                f"{_NAMED_FORM}. To merge files into one stack, join them with a comma: a.yml,b.yml"
-            )
-        if name == "services":  # In a scenario, it would be taken for the key of an inline stack.
-            raise ScenarioError("simswarm doesn't support the stack name 'services'")
-        if name and not STACK_NAME.fullmatch(name):
-            raise ScenarioError(f"'{name}' is not a stack name; use letters, digits, - and _")
-        if name and names.count(name) > 1:
-            raise ScenarioError(f"two stacks are named '{name}'; to merge files, write a.yml,b.yml")

@@ -19,13 +19,13 @@ from simswarm.audits.inputs.shared_files import (
 )
 from simswarm.audits.inputs.stack_selection import (
     OldStacks,
-    StackArgument,
     adopt_stack_name,
     select_old_stacks,
     select_stacks,
 )
 from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.quoting import format_path
+from simswarm.scenario.loading.stack_arguments import StackArgument
 from simswarm.scenario.text.files import SearchPaths
 from simswarm.swarm.base.errors import ScenarioError
 

@@ -11,9 +11,9 @@ import simswarm
 from simswarm.audits.checks.doubtful_pins import describe_doubtful_pins
 from simswarm.audits.experiments.setup import build_setup
 from simswarm.audits.inputs.options import InputOptions
-from simswarm.audits.inputs.stack_selection import StackArgument
 from simswarm.audits.inputs.versions import read_versions
 from simswarm.cli.app import run
+from simswarm.scenario.loading.stack_arguments import StackArgument
 from simswarm.scenario.loading.write import format_scenario_data
 from tests.audits.audited import share_runs
 from tests.serve.served import served

@@ -17,10 +17,10 @@ from simswarm.audits.fixes.releases import propose_release_fix
 from simswarm.audits.inputs.options import InputOptions
 from simswarm.audits.inputs.origin import OVERRIDE_HEADER
 from simswarm.audits.inputs.reading import read_audit_input
-from simswarm.audits.inputs.stack_selection import StackArgument
 from simswarm.audits.inputs.versions import read_versions
 from simswarm.audits.output.page.table import render_table
 from simswarm.audits.summary import summarize
+from simswarm.scenario.loading.stack_arguments import StackArgument
 from tests.audits.audited import audited
 from tests.audits.checks.test_reachability import ROUTE, api, traefik, web
 from tests.audits.probed import TWO_NODES, set_up

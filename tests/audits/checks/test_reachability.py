@@ -15,9 +15,9 @@ from simswarm.audits.experiments.observation import observe
 from simswarm.audits.experiments.scenarios import build_job
 from simswarm.audits.experiments.setup import build_setup
 from simswarm.audits.inputs.options import InputOptions
-from simswarm.audits.inputs.stack_selection import StackArgument
 from simswarm.audits.inputs.versions import read_versions
 from simswarm.scenario.loading.load import check
+from simswarm.scenario.loading.stack_arguments import StackArgument
 from simswarm.scenario.programs.services import Services
 from tests.audits.probed import SOCKET, TWO_NODES, run_experiments, set_up
 

@@ -13,7 +13,7 @@ from tests.audits.probed import set_up
 
 @pytest.mark.parametrize("dsn", ["app:pw@tcp(legacy:3306)/shop?x=y", "tcp(legacy)/shop"])
 def test_the_protocol_of_a_go_dsn_is_no_host(tmp_path, dsn):
-    services = {"api": {"image": "shop/api:1", "environment": {"DB_DSN": dsn}}}
+    services = {"api": {"image": "shop/api:1", "environment": {"DB_ADDRESS": dsn}}}
     unknown = list_unknown_hosts(set_up(tmp_path, services).audit_input)
     assert [mention.host for _, mention in unknown] == ["legacy"]
 

@@ -3,8 +3,8 @@
 import pytest
 
 from simswarm.audits.inputs.options import InputOptions
-from simswarm.audits.inputs.stack_selection import StackArgument
 from simswarm.audits.inputs.versions import read_versions
+from simswarm.scenario.loading.stack_arguments import StackArgument
 
 
 @pytest.mark.parametrize("section", ["cluster", "copy"])

@@ -6,11 +6,11 @@ import pytest
 
 from simswarm.audits.inputs.options import InputOptions
 from simswarm.audits.inputs.stack_selection import (
-    StackArgument,
     list_stack_arguments,
     select_old_stacks,
     select_stacks,
 )
+from simswarm.scenario.loading.stack_arguments import StackArgument
 from simswarm.swarm.base.errors import ScenarioError
 
 STACK = "services:\n  web: {image: 'web:1'}\n"

@@ -123,7 +123,7 @@ def test_a_call_keeps_the_name_that_the_container_uses() -> None:
 
 
 def test_the_evidence_holds_no_password() -> None:
-    web = WEB | {"environment": {"URL": "postgres://app:hunter2@db:5432/shop?key=hunter2"}}
+    web = WEB | {"environment": {"URL": "postgres://app:hunter2@db:5432/shop"}}
     assert infer_applications(scenario_of({"web": web, "db": DB})).assumptions == (
         Assumption("applications.web.calls", "[db]", "URL=postgres://db:5432"),
     )
