@@ -12,7 +12,8 @@ import pytest
 
 import simswarm
 from simswarm.runner.results import bundle
-from simswarm.scenario.loading.load import check
+from simswarm.scenario.loading.load import check, load_locked
+from simswarm.scenario.loading.upgrades import upgrade_lock
 from tests.paths import ROOT
 from tests.stored_files import (
     RELEASES,
@@ -93,6 +94,16 @@ def test_the_facts_are_lost_without_a_migration(facts, monkeypatch, step, name):
     monkeypatch.setattr(bundle, step, lambda stored, model: stored)
     with pytest.raises(AssertionError):
         assert observe_bundle(f"{name}.swrun") == facts["commands"][f"{name}.swrun"]
+
+
+def test_an_old_lock_whose_grid_sets_a_password_opens():
+    lock = """simswarm: 1
+cluster: {managers: 1, workers: 1}
+stack: {services: {db: {image: "db:1", environment: {DB_PASSWORD: hunter2x}}}}
+sweep: {grid: {stack.services.db.environment.DB_PASSWORD: [hunter2x, hunter3y]}}
+"""
+    assert [problem.code for problem in check(lock) if problem.is_error] == ["E172"]
+    assert load_locked(upgrade_lock(lock, 36)).cluster.workers == 1
 
 
 def test_a_users_scenario_is_not_migrated():
