@@ -84,3 +84,24 @@ def test_not_converged_names_its_cause(tmp_path, monkeypatch):
     cause = r"waits for db\.1 on w\d, which is down; Swarm doesn't restart it"
     with pytest.raises(simswarm.NotConverged, match=cause):
         swarm.advance("60s", until="converged")
+
+
+def test_a_fault_that_is_barely_long_enough_is_saved_without_its_seed(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def write(replicas):
+        db = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
+        services = {"web": {"image": "web:1", "deploy": {"replicas": replicas}}, "db": db}
+        Path("stack.yml").write_text(json.dumps({"services": services, "volumes": {"data": {}}}))
+
+    write(2)
+    Path("hunt.yaml").write_text(
+        "simswarm: 1\nbegin: converged\ncluster: {managers: 3, workers: 3}\nstack: stack.yml\n"
+        "expect: [data_kept: {service: db}]"
+    )
+    assert run(["hunt", "hunt.yaml", "-j1", "--seeds", "15..30"]) == 1
+    [file] = Path(".simswarm/hunts").glob("*.yaml")
+    assert "\nseed:" not in file.read_text()
+    for replicas in range(1, 7):
+        write(replicas)
+        assert run(["run", str(file), "--set", "stack=stack.yml", "-q"]) == 1, replicas

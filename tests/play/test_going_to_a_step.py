@@ -12,7 +12,7 @@ import pytest
 import simswarm
 from simswarm.play.lessons import Lesson, load_lesson, load_shipped_lessons, play_until_paused
 from simswarm.play.playground import Playground, load_start_scenario
-from simswarm.play.terminal import Terminal
+from simswarm.play.terminal import Terminal, run_script
 from simswarm.play.web.messages import PollRequest
 from simswarm.play.web.workspace import Workspace
 from simswarm.swarm.base.errors import ScenarioError
@@ -189,6 +189,18 @@ def test_an_invalid_step_discards_nothing(step: int) -> None:
 
     asyncio.run(take())
     assert message in asyncio.run(type_in_terminal(WITH_A_VARIABLE, f"sim goto {step}"))[0]
+
+
+def test_a_script_continues_after_going_to_a_step() -> None:
+    async def run() -> str:
+        output = io.StringIO()
+        async with Playground(load_start_scenario()) as playground:
+            terminal = Terminal(playground, output, io.StringIO(), is_interactive=False)
+            await terminal.begin(WITH_A_VARIABLE)
+            await run_script(terminal, ["sim goto 2", "echo $((6 * 7))"])
+        return output.getvalue()
+
+    assert "42" in asyncio.run(run())
 
 
 def test_going_to_a_step_needs_a_lesson() -> None:

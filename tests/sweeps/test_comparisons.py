@@ -104,7 +104,7 @@ def test_a_time_that_was_never_reached_or_measured_is_not_a_good_one():
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [
-        ({"kind": "tradeoff"}, "needs two different metrics"),
+        ({"kind": "tradeoff", "metric": "time"}, "needs two different metrics"),
         ({"kind": "tradeoff", "metric": ["time", "time"]}, "needs two different metrics"),
         ({"kind": "grid", "by": ["zone", "zone"]}, "needs two different settings"),
         ({"metric": ["time", "lost"]}, "only the kind tradeoff"),

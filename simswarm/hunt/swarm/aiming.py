@@ -3,7 +3,8 @@
     crash: w1, seed: 7   ──>   crash: random(running(db))
 
 A node's name fits only one placement, and any edit of the stack may move the task. Tasks also move
-with the seed, so a target that fails with every seed has hit the cause, and needs no seed.
+with the seed, so a target that fails with every seed has hit the cause, and needs no seed. Any
+other file should also do without its seed, because an edit changes the timing as a seed does.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable
+from typing import TypeAlias
 
 from simswarm.hunt.swarm.failures import Failure, RunOutcome
 from simswarm.hunt.swarm.simplifications import FAULTS, ScenarioShrinker
@@ -20,6 +22,10 @@ from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model import Event, Scenario
 from simswarm.swarm.base.errors import SimswarmError
+
+_Found: TypeAlias = tuple[Scenario, RunOutcome]
+_PROLONGATIONS = (1, 2, 4)
+"""The factors to try for a fault's duration. The smallest is the least likely to do other harm."""
 
 
 def aim_faults(
@@ -35,8 +41,8 @@ def aim_faults(
         scenario
     )
 
-    def reproduce(target: str, seed: int | None) -> tuple[Scenario, RunOutcome] | None:
-        aimed = None if shrinker.is_past_deadline else _aim(scenario, hit, target, seed)
+    def reproduce(base: Scenario, target: str, seed: int | None) -> _Found | None:
+        aimed = None if shrinker.is_past_deadline else _aim(base, hit, target, seed)
         # Several faults that follow their targets may hit more managers than the named nodes were.
         if aimed is None or (may_overlap and not keeps_quorum(aimed)):
             return None
@@ -50,16 +56,18 @@ def aim_faults(
     kept = None
     # The other services come last: the failing one may depend on them.
     for target in dict.fromkeys((*failing, *leader, *targets.values())):
-        if not (found := reproduce(target, scenario.seed)):
+        if not (found := reproduce(scenario, target, scenario.seed)):
             continue
-        if all(reproduce(target, seed) for seed in SEEDS[1:]) and (
-            unseeded := reproduce(target, None)
-        ):
+        always_fails = all(reproduce(scenario, target, seed) for seed in SEEDS[1:])
+        if always_fails and (unseeded := reproduce(scenario, target, None)):
             kept = unseeded
             break
         # Several random choices may have agreed only by chance.
         if kept is None and target in failing and len(hit) == 1:
-            kept = found
+            # Without `seed` and `until`, a rerun tries several seeds, each to its end.
+            [position] = hit
+            variants = (_prolong(scenario, position, factor) for factor in _PROLONGATIONS)
+            kept = next(filter(None, (reproduce(v, target, None) for v in variants)), found)
     if kept is not None:
         shrinker.best, shrinker.result = kept
         if shrinker.on_best is not None:
@@ -77,6 +85,14 @@ def _find_hit_nodes(scenario: Scenario, is_drawn: Callable[[Event], bool]) -> di
             if len(named) == 1:
                 hit[position] = named[0]
     return hit
+
+
+def _prolong(scenario: Scenario, position: int, factor: int) -> Scenario:
+    """Return the scenario with an open end, and with the `for` of one event multiplied."""
+    events = list(scenario.events)
+    if (duration := events[position].undo_after) is not None:
+        events[position] = events[position].model_copy(update={"undo_after": factor * duration})
+    return scenario.model_copy(update={"events": tuple(events), "until": None})
 
 
 def _aim(scenario: Scenario, hit: dict[int, str], target: str, seed: int | None) -> Scenario | None:
