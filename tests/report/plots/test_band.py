@@ -27,8 +27,8 @@ def test_a_value_without_measurements_stays_on_a_labeled_log_axis():
 def test_too_few_runs_get_a_note_instead_of_a_bar():
     few, enough = draw({"1": THREE}).figure, draw({"1": SIX}).figure
     assert len(few.axes[0].collections) == len(enough.axes[0].collections) - 1
-    assert "at least 6 runs" in few.legends[0].get_title().get_text()
-    assert "at least 6 runs" not in enough.legends[0].get_title().get_text()
+    assert "fewer than 6 runs" in few.legends[0].get_title().get_text()
+    assert "fewer than 6 runs" not in enough.legends[0].get_title().get_text()
 
 
 def test_a_censored_run_beyond_the_axis_has_a_mark_above_the_data():
@@ -37,10 +37,10 @@ def test_a_censored_run_beyond_the_axis_has_a_mark_above_the_data():
     assert 1 < height < axes.get_ylim()[1] < 90
 
 
-def test_equal_counts_of_unknown_runs_share_a_note():
+def test_all_runs_without_a_value_share_a_note():
     missing = Sample((), unmeasured=4)
     figure = draw({"1ms": SIX, "1s": missing, "2s": missing, "4s": missing}).figure
-    assert "at 1s, 2s, 4s: 4 not measured" in figure.legends[0].get_title().get_text()
+    assert "cross: 12 runs without a value" in figure.legends[0].get_title().get_text()
 
 
 def list_range_marks(figure):

@@ -94,4 +94,4 @@ def test_a_curve_ends_at_its_bound_even_if_all_runs_are_censored():
     assert max(figure.axes[0].lines[0].get_xdata()) == 55
     (legend,) = figure.legends
     assert legend.get_texts()[0].get_text() == "a (2 runs > 55 s)"
-    assert "`until`" in legend.get_title().get_text()
+    assert "still unknown when the run ended" in legend.get_title().get_text()
