@@ -151,7 +151,7 @@ class Playground:
         self.files = files or _create_native_files()
         self.history: deque[FinishedCommand] = deque(maxlen=HISTORY_LIMIT)
         self.replay_warnings: list[str] = []
-        """What differs, if the initial scenario has an `x-digest` that its replay didn't reach."""
+        """The warnings about an `x-digest` of the initial scenario that its replay didn't reach."""
         self.generation = 0
         """The number of times that the session has been replaced."""
         self.replaced_at: Instant = 0

@@ -40,7 +40,8 @@ async def serve_page(
     """
     if opening_lesson is not None and opening_lesson not in lessons:
         # An address names its lesson, so a teacher's lesson replaces one with the same name.
-        lessons = [opening_lesson, *(one for one in lessons if one.name != opening_lesson.name)]
+        others = (lesson for lesson in lessons if lesson.name != opening_lesson.name)
+        lessons = [opening_lesson, *others]
     with _listen(port) as listening:
         access = Access(port=listening.getsockname()[1], token=secrets.token_urlsafe(24))
         async with aclosing(Workspace(playground, lessons)) as workspace:

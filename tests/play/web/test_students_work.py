@@ -77,7 +77,7 @@ def test_a_second_activation_of_continue_does_not_rewind_to_the_start(tab, serve
 
 
 def test_a_lesson_keeps_the_students_file_under_another_name(tab):
-    lesson = next(one for one in load_shipped_lessons() if "stack.yml" in one.files)
+    lesson = next(lesson for lesson in load_shipped_lessons() if "stack.yml" in lesson.files)
     with served_page(lessons=[lesson]) as server:
         server.run("echo mine > stack.yml")
         tab.goto(server.url)

@@ -70,6 +70,14 @@ def test_an_unlisted_service_that_exits_fails_with_a_hint():
     assert "list it under one_shot" in result["message"]
 
 
+def test_a_service_with_a_health_check_is_not_taken_for_a_command():
+    stack = build_stack()
+    stack["services"]["migrate"] |= {"command": "sleep 2", "healthcheck": {"test": "true"}}
+    (result,) = simswarm.run(build_scenario(stack=stack, one_shot=[])).result["expectations"]
+    assert result["verdict"] == "fail"
+    assert "one_shot" not in result["message"]
+
+
 def test_an_earlier_success_does_not_hide_a_failed_release():
     scenario = build_scenario(
         stack=build_stack("none"),
