@@ -334,8 +334,11 @@ def test_a_reload_during_a_run_keeps_the_files_and_does_not_run_it_again(tab):
 
 
 def test_the_address_leads_to_a_step_and_follows_the_lesson(tab, url):
+    start_lesson(tab, "Read the notes")
+    do_step(tab)
     tab.goto(f"{url}?lesson=failover&step=10")
-    tab.locator(".lesson-steps").wait_for()
+    button(tab, "Start lesson").click()  # The address would discard the student's progress.
+    tab.locator(".lesson-steps .done").nth(8).wait_for()
     assert tab.locator(".lesson-steps .done").count() == 9
     do_step(tab)
     assert tab.url == f"{url}?lesson=failover&step=11"

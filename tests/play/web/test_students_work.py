@@ -6,6 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from simswarm.play.lessons import load_lesson, load_shipped_lessons
+from simswarm.play.shell import HOME
 from tests.play.web.page import button, card
 from tests.play.web.served import SERVICE, SWARM, served_page
 
@@ -86,8 +87,8 @@ def test_a_lesson_keeps_the_students_file_under_another_name(tab):
         expect(tab.locator("#notice")).to_contain_text("Your stack.yml is now stack.mine.yml")
         assert server.call("lesson", position=0) == {}  # The lesson's own file needs no copy.
         server.run("echo changed > stack.yml")
-        assert server.call("lesson", position=0) == {"/root/stack.yml": "/root/stack.mine1.yml"}
-        assert server.playground.files.read("/root/stack.mine.yml") == b"mine\n"
+        assert server.call("lesson", position=0) == {f"{HOME}/stack.yml": f"{HOME}/stack.mine1.yml"}
+        assert server.playground.files.read(f"{HOME}/stack.mine.yml") == b"mine\n"
 
 
 def test_an_earlier_address_and_leaving_ask_first(tab):

@@ -133,9 +133,11 @@ def test_many_notes_leave_room_for_the_data():
     axes = Figure((3.4, 3), layout="constrained").subplots()
     curve = {"1": Sample((1.0,) * 6), "2": Sample((), (55.0,) * 6)}
     plot_percentile_band("T", "x", "s", {"all": curve}, notes=["a note"] * 20, ax=axes)
-    *shown, last = axes.get_legend().get_title().get_text().splitlines()
-    assert "at 2: 6 runs > 55 s" in shown
-    assert last == f"{20 - shown.count('a note')} more notes: plot without ax="
+    lines = axes.get_legend().get_title().get_text().splitlines()
+    caption = " ".join(lines)
+    assert len(lines) == 3
+    assert caption.startswith("arrow: 6 runs > 55 s")
+    assert caption.endswith(f"{20 - caption.count('a note')} more notes")
     axes.figure.draw_without_rendering()
     assert axes.get_position().height > 0.4
 
