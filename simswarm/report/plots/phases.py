@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from statistics import fmean
 from textwrap import fill
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -198,13 +199,17 @@ def _draw_bars(
     edge: float,
 ) -> list[float]:
     """Draw a stacked bar between each two `bounds`, up to `edge` seconds, and return the ends."""
+    from matplotlib.patches import StepPatch
+
+    # `Axes.stairs` takes seconds to derive limits from thousands of steps; the caller sets them.
+    steps = partial(StepPatch, edges=bounds, orientation="horizontal")
     ends = [0.0] * len(runs)
     for key in keys:
         starts = ends
         ends = [min(edge, end + run.get(key, 0)) for end, run in zip(ends, runs, strict=True)]
         style = _get_style(Phase[key.upper()]) | {"lw": 0}
-        axes.stairs(ends, bounds, baseline=starts, orientation="horizontal", fill=True, **style)
-    axes.stairs(ends, bounds, orientation="horizontal", color="#333333", lw=0.5, gid="outline")
+        axes.add_artist(steps(ends, baseline=starts, **style))
+    axes.add_artist(steps(ends, fill=False, color="#333333", lw=0.5, gid="outline"))
     if len(runs) <= 20:  # More lines would hide the bars.
         axes.hlines(bounds[1:], 0, ends, color="#333333", lw=0.3)
     return ends
