@@ -12,6 +12,8 @@ from simswarm.swarm.base.trace.scenario import PatchAdvanced
 
 def advise_on_hasty_patches(failure: Failure) -> Iterator[Statement]:
     """Yield the remedy if an election delayed a task that a failed expectation needed."""
+    if {cause.culprit for _, cause in failure.losses} == {"starting"}:
+        return  # An earlier successor would refuse requests just the same.
     drained_at = {}
     for step in failure.run.world.trace:
         match step:
