@@ -208,7 +208,8 @@ def _draw_bars(
         starts = ends
         ends = [min(edge, end + run.get(key, 0)) for end, run in zip(ends, runs, strict=True)]
         style = _get_style(Phase[key.upper()]) | {"lw": 0}
-        axes.add_artist(steps(ends, baseline=starts, **style))
+        bar = steps(ends, baseline=starts, **style)  # type: ignore[arg-type]  # a wrong stub
+        axes.add_artist(bar)
     axes.add_artist(steps(ends, fill=False, color="#333333", lw=0.5, gid="outline"))
     if len(runs) <= 20:  # More lines would hide the bars.
         axes.hlines(bounds[1:], 0, ends, color="#333333", lw=0.3)

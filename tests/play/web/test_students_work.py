@@ -53,6 +53,8 @@ def test_each_step_and_explanation_is_announced_once_and_the_focus_follows(tab):
                 tab.keyboard.press("Enter")  # This must not skip the prediction.
                 expect(button(tab, "Resume")).to_be_visible()
         assert count_heard(tab, lesson.steps[0].text) == 1
+        waits = [step for step in lesson.steps[:5] if not step.command]
+        assert count_heard(tab, "Press this step's Play button.") == len(waits)
 
 
 def test_the_story_is_announced_only_when_it_goes_on(tab, server):
