@@ -1,4 +1,4 @@
-"""What an earlier release has stored opens whole, and shows the facts that it showed then."""
+"""The files of earlier releases open whole, and show the facts that they showed then."""
 
 from __future__ import annotations
 
