@@ -85,11 +85,16 @@ def order_phases(periods: Sequence[tuple[str, float, float]]) -> list[str]:
 
 
 def format_phases(phases: Mapping[str, float], verdict: str | None = None) -> str | None:
-    """Return a line such as `election 10.5 s + detection 32.3 s`, or None if none is needed."""
-    least = MIN_SHARE * sum(phases.values())
+    """Return a line such as `election 10.5 s + detection 32.3 s`, or None if none is needed.
+
+    After a missed deadline, the line says that it covers the whole time, and not only the deadline.
+    """
+    total = sum(phases.values())
+    least = MIN_SHARE * total
     parts = {key: seconds for key, seconds in phases.items() if seconds >= least}
     if not parts or (len(parts) == 1 and verdict == "pass"):
         return None
     if rest := round(sum(seconds for seconds in phases.values() if seconds < least), 1):
         parts["rest"] = rest
-    return " + ".join(f"{key.replace('_', ' ')} {seconds:.1f} s" for key, seconds in parts.items())
+    line = " + ".join(f"{key.replace('_', ' ')} {seconds:.1f} s" for key, seconds in parts.items())
+    return f"{line} = the whole {total:.1f} s" if verdict == "fail" else line
