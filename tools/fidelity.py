@@ -4,9 +4,9 @@
 
 The recordings are in `tests/data/recordings` (six nodes on one busy machine, up to three runs), the
 scenarios with the same steps and the same engine in `scenarios/fidelity`. The command writes
-`fidelity.md` and `fidelity.json`, without the facts that are equal. Every difference must have its
-reason in `REASONS`. The page ends with the comparisons of `short_partitions.py` and
-`sequences.py`.
+the differences to `fidelity.md`, and all facts that aren't equal to `fidelity.json`. Every
+difference must have its reason in `REASONS`. The page ends with the comparisons of
+`short_partitions.py` and `sequences.py`.
 """
 
 from __future__ import annotations
@@ -52,8 +52,12 @@ KINDS = {"count": "counts", "words": "texts", "order": "orders", "timer": "times
 HEAD = """# Fidelity: simswarm compared with a real swarm
 
 {origin}.
-It compares recordings of Docker Engine 20.10.24 (up to
-three runs each, six nodes on one busy machine) with the same steps simulated over many seeds, by
+
+**{different} of {compared:,} compared facts differ.** Another {shown} depend on the machine.
+[fidelity.json](fidelity.json) has every time, and `--only NAME` prints a recording's whole table.
+
+Recordings of Docker Engine 20.10.24 (up to three runs each, six nodes on one busy machine) are
+compared with the same steps simulated over many seeds, by
 these rules: states, messages and counts must be equal or within the simulated
 range, the order of events must be possible, and the managers' delays must lie between the 0.5 % and
 99.5 % quantile, within half a second. `shown` are times that containers and engines took: they
@@ -80,12 +84,15 @@ def compare_recording(name: str, seeds: int, pool: Executor) -> Comparison:
     return compare(read_recording(RECORDINGS / f"{name}.jsonl.gz"), simulated)
 
 
-def section(name: str, found: Comparison) -> list[str]:
-    """Return a recording's section of the page."""
-    lines = [f"## {name}", "", f"{summary(found)}.", "", *markdown(found), ""]
-    if found.same:
-        return lines
-    return [*lines, f"Why it differs: {REASONS.get(name, 'not explained yet')}.", ""]
+def format_differences(name: str, found: Comparison) -> list[str]:
+    """Return the section of the page for a recording that differs."""
+    rows = [f"| {text} | | | |" for text in found.steps]
+    for row in found.differences:
+        cells = format_phase_title(row.phase), row_title(row), recorded(row), row.simulated
+        rows.append("| " + " | ".join(map(_cell, cells)) + " |")
+    table = ["| step | what | recorded | simulated |", "|---|---|---|---|", *rows]
+    reason = f"Why it differs: {REASONS.get(name, 'not explained yet')}."
+    return [f"## {name}", "", *table, "", reason, ""]
 
 
 def count_verdicts(found: Comparison) -> list[int]:
@@ -120,7 +127,7 @@ def main() -> None:
             ending += sequences.format_section(args.seeds, pool)
     if args.only:
         for name, found in comparisons.items():
-            print("", *section(name, found), sep="\n")
+            print("", f"## {name}", "", *markdown(found), sep="\n")
         print(*ending, sep="\n")
         return
     write(comparisons, ending, origin, args.out)
@@ -133,13 +140,16 @@ def write(comparisons: dict[str, Comparison], ending: list[str], origin: str, fo
     """Write the page, and a JSON file with the facts that aren't equal."""
     counts = [count_verdicts(found) for found in comparisons.values()]
     totals = [sum(column) for column in zip(*counts, strict=True)]
-    lines = [HEAD.format(origin=origin), TABLE]
+    facts, _, _, shown, different = totals
+    head = HEAD.format(origin=origin, different=different, compared=facts - shown, shown=shown)
+    lines = [head, TABLE]
     for name, numbers in zip([*comparisons, "**all**"], [*counts, totals], strict=True):
         lines.append("| " + " | ".join(map(str, (name, *numbers))) + " |")
     lines.append("")
     data = {}
     for name, found in comparisons.items():
-        lines += section(name, found)
+        if not found.same:
+            lines += format_differences(name, found)
         data[name] = _comparison_to_json(found)
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "fidelity.md").write_text("\n".join([*lines, *ending]))

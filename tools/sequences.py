@@ -54,6 +54,8 @@ TITLES = {
 HEAD = """\
 ## Sequences
 
+**{different} of {compared} facts differ.**
+
 Each sequence in `tests/data/sequences` ran once on a real swarm, on a busy machine: `sequence` on
 Engine 20.10.24, and the others on 28.5.2 with permanent ARP entries. It is simulated with the real
 lengths of its outages and, because it is long, with only {seeds} seeds. A cell has the recorded
@@ -235,15 +237,27 @@ def is_reproduced(column: str, recorded: float | None, simulated: Sequence[float
 def format_section(seeds: int, pool: Executor) -> list[str]:
     """Simulate each recorded sequence, and return the lines of the comparison."""
     seeds = min(seeds, MAX_SEEDS)
-    lines = [HEAD.format(seeds=seeds, tolerance=TOLERANCE_SECONDS)]
+    sections: list[str] = []
+    verdicts: list[bool] = []
     for name in sorted(path.stem for path in RECORDINGS.glob("*.csv")):
         runs = list(pool.map(partial(simulate_steps, name), range(1, seeds + 1)))
-        lines += [f"### {name}", "", *format_comparison(read_steps(name)[:-1], runs), ""]
-    return lines
+        table, agreements = compare_steps(read_steps(name)[:-1], runs)
+        score = f"{agreements.count(False)} of {len(agreements)} facts differ."
+        sections += [f"### {name}", "", score, "", *table, ""]
+        verdicts += agreements
+    head = HEAD.format(
+        different=verdicts.count(False),
+        compared=len(verdicts),
+        seeds=seeds,
+        tolerance=TOLERANCE_SECONDS,
+    )
+    return [head, *sections]
 
 
-def format_comparison(steps: Sequence[Step], runs: Sequence[Sequence[Facts]]) -> list[str]:
-    """Return the score of one sequence, and a table with a row for each step."""
+def compare_steps(
+    steps: Sequence[Step], runs: Sequence[Sequence[Facts]]
+) -> tuple[list[str], list[bool]]:
+    """Return a table with a row for each step, and whether each fact in it is reproduced."""
     titles = ["step", "seeds with an election", *(TITLES[column] for column in steps[0].facts)]
     rows = [titles, ["---"] * len(titles)]
     verdicts = []
@@ -260,8 +274,7 @@ def format_comparison(steps: Sequence[Step], runs: Sequence[Sequence[Facts]]) ->
             cell = f"{_format_range([recorded])} ({_format_range(simulated)})"
             cells.append(cell if is_same else f"**{cell}**")
         rows.append(cells)
-    score = f"{verdicts.count(False)} of {len(verdicts)} facts differ."
-    return [score, "", *(f"| {' | '.join(cells)} |" for cells in rows)]
+    return [f"| {' | '.join(cells)} |" for cells in rows], verdicts
 
 
 def _format_range(values: Sequence[float | None]) -> str:

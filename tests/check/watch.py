@@ -1,4 +1,4 @@
-"""A test harness that feeds handwritten log entries to an invariant and its history."""
+"""A test harness that feeds explicit log entries to an invariant and its history."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every oracle can fail: each gets a violation from a planted bug or from handwritten state."""
+"""Every oracle can fail: each gets a violation from a planted bug or from explicit state."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Random scenarios violate no invariant and are reproducible.
 
-These tests look for bugs that handwritten scenarios miss. Each generates a cluster, a stack and a
+These tests look for bugs that fixed scenarios miss. Each generates a cluster, a stack and a
 list of events, runs the scenario, then runs its locked form and compares the two. Liveness is not
 checked, because a swarm may legitimately be unable to converge.
 """

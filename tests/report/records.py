@@ -1,4 +1,4 @@
-"""Builds trace records by hand, for tests of the readers of a trace."""
+"""Builds explicit trace records, for tests of the readers of a trace."""
 
 from __future__ import annotations
 

@@ -71,8 +71,8 @@ def test_a_fact_must_be_among_the_simulated_ones(column, recorded, simulated, ex
 
 def test_the_score_leaves_out_what_happened_on_neither_side():
     step = Step(10, "crash", 0, {"elections": 1, "down_s": None})
-    lines = sequences.format_comparison([step], [[{"elections": 0, "down_s": None}]])
-    assert lines[0] == "1 of 1 facts differ."
+    _, verdicts = sequences.compare_steps([step], [[{"elections": 0, "down_s": None}]])
+    assert verdicts == [False]
 
 
 def test_a_simulated_outage_ends_at_the_recorded_time():

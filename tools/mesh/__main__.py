@@ -58,6 +58,8 @@ The [first part](#failed-requests-on-engine-28) counts failed requests in partit
 {counts}
 ## The stages of a task on Engine 20.10
 
+**{agreeing} of {compared} facts agree.**
+
 A manager and two workers of Docker's own swarm ({software}) ran in network namespaces of an emulated machine.
 Emulation is slow, so this part compares **which requests fail and how**, not how long anything takes.
 
@@ -111,7 +113,11 @@ def main() -> None:
     parser.add_argument("--seeds", type=int, default=20)
     parser.add_argument("--out", type=Path, default=ROOT / "results")
     chosen = parser.parse_args()
+    tables = {name: compare_case(name, chosen.seeds) for name in CASES}
+    verdicts = [row.agrees for rows in tables.values() for row in rows]
     head = HEAD.format(
+        agreeing=sum(verdicts),
+        compared=len(verdicts),
         origin=written_by(f"python -m tools.mesh --seeds {chosen.seeds}"),
         software="; ".join(sorted({load(name).software for name in CASES})),
         counts=build_part(chosen.seeds),
@@ -119,7 +125,7 @@ def main() -> None:
         facts=facts,
         points=100 * facts.CLOSE_SHARE,
     )
-    page = "\n".join([head, *(section(name, compare_case(name, chosen.seeds)) for name in CASES)])
+    page = "\n".join([head, *(section(name, rows) for name, rows in tables.items())])
     print(page)
     chosen.out.mkdir(parents=True, exist_ok=True)
     (chosen.out / "mesh.md").write_text(page)

@@ -107,3 +107,11 @@ def report(options: Namespace, runs: Runs) -> Iterator[str]:
             rows.append((k, *cells))
         yield f"## {variant.replace('-', ', ').capitalize()}"
         yield table(("k", "residue", "traffic", "mean delay", "last delay"), rows)
+    yield "## Discussion"
+    yield (
+        "Our mean delay is the mean cycle of first arrival. Among 1,000 sites, it is about 10 even "
+        "if no site loses interest early (`--variants push-feedback-counter -k 30`), so the "
+        "published 12.8 for k = 5 probably measures something else. The residue for that k needs "
+        "a larger sample: with 1,000 epidemics it is 0.00126, against 0.0012 "
+        "(`--variants push-feedback-counter -k 5 --trials 1000`)."
+    )

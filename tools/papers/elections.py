@@ -220,7 +220,7 @@ class Paper:
 RAFT = Paper(
     "Raft: figure 16",
     "The time ends when the new leader's first heartbeat arrives. The default delay and write are "
-    "fitted by hand to this figure, and the narrow ranges and 12-24 depend on them. They add up to "
+    "fitted to this figure, and the narrow ranges and 12-24 depend on them. They add up to "
     "a broadcast time of 11 ms; the paper says about 15, but its fastest trials (85 ms, of which "
     "75 are waiting) leave less. Without a range the vote "
     "is split until the timers have drifted apart. The paper doesn't say how exact they were; the "

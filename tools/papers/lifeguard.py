@@ -222,6 +222,16 @@ def report(options: Namespace, runs: Runs) -> Iterator[str]:
         yield from _false_positives(options, runs, setups)
     if options.only != "interval":
         yield from _latencies(options, runs, setups)
+    yield "## Discussion"
+    yield (
+        "A run that ends before an unconfirmed suspicion expires, at 63 s, leaves Lifeguard no "
+        "false positives. In two runs of the paper's 120 s, Lifeguard leaves 9 % of SWIM's, and "
+        "LHA-Suspicion 1.1 % (`--configs lha-probe lha-suspicion lifeguard -C 32 -D 16384 "
+        "-I 64 1024 --only interval`). So few runs can't determine these percentages, because a "
+        "single false positive that propagates is counted at about a hundred members. LHA-Probe "
+        "hardly helps, perhaps because blocks of 16 s outlast its longest probe. To reproduce "
+        "table VII, pass several values: `--alpha 2 4 5 --beta 2 4 6 --configs lifeguard`."
+    )
 
 
 def _false_positives(options: Namespace, runs: Runs, setups: list[Setup]) -> Iterator[str]:

@@ -117,6 +117,12 @@ def report(options: Namespace, runs: Runs) -> Iterator[str]:
         f"{outside} of {len(rows) * len(PERCENTS)} recorded quantiles are outside their bands. "
         f"Of the simulated samples, {100 * as_many / options.samples:.0f} % have as many or more."
     )
+    yield (
+        "The 99 % quantiles of killed daemons among 10 nodes come from one observation: the "
+        "slowest of 60 was noticed after 7.0 s. That time depends on when some node first probes "
+        "the daemon, and no rule of memberlist makes that sooner than for a lost host. The slowest "
+        "of 60 lost hosts took 9.0 s, and the slowest of 25 daemons killed over real sockets 9.6 s."
+    )
 
 
 def _pools(nodes: int, trials: int, runs: Runs) -> dict[str, list[Times]]:

@@ -43,6 +43,8 @@ HEAD = """# Requests: simswarm compared with real servers
 
 {origin}.
 
+**{agreeing} of {compared} facts agree.**
+
 nginx ran as a Swarm service on an overlay network, on two engines in network namespaces of one busy
 machine ({software}). The clients were on the manager, the server on the worker.
 Each case was recorded {runs} times and simulated with {seeds} seeds.
@@ -119,7 +121,11 @@ def main() -> None:
     parser.add_argument("--out", type=Path, default=ROOT / "results")
     chosen = parser.parse_args()
     recordings = [load(name) for name in CASES]
+    tables = {name: compare_case(name, chosen.seeds) for name in CASES}
+    verdicts = [row.agrees for rows in tables.values() for row in rows]
     head = HEAD.format(
+        agreeing=sum(verdicts),
+        compared=len(verdicts),
         origin=written_by(f"python -m tools.servers --seeds {chosen.seeds}"),
         software="; ".join(sorted({recording.software for recording in recordings})),
         runs=" or ".join(map(str, sorted({len(recording.runs) for recording in recordings}))),
@@ -128,7 +134,7 @@ def main() -> None:
         percent=100 * CLOSE_SHARE,
         factor=DOWNLOAD_FACTOR,
     )
-    page = "\n".join([head, *(section(name, compare_case(name, chosen.seeds)) for name in CASES)])
+    page = "\n".join([head, *(section(name, rows) for name, rows in tables.items())])
     print(page)
     chosen.out.mkdir(parents=True, exist_ok=True)
     (chosen.out / "servers.md").write_text(page)

@@ -1,4 +1,4 @@
-"""Builds the operations of hand-written histories."""
+"""Builds the operations of fixed histories."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Property-based tests in which nodes join, leave and change roles during faults.
 
-They look for bugs in role changes and Raft membership that handwritten scenarios miss. Each
+They look for bugs in role changes and Raft membership that fixed scenarios miss. Each
 generates commands for a swarm of three managers and three workers, while machines are crashed,
 partitioned and paused; then all faults are healed and all machines started. No invariant may be
 violated. If a majority of the members is up with intact disks, a leader must eventually be elected

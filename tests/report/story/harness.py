@@ -1,4 +1,4 @@
-"""Builds a story from hand-written trace records."""
+"""Builds a story from explicit trace records."""
 
 from __future__ import annotations
 

@@ -47,7 +47,7 @@ class Idle:
 
 
 class Watched:
-    """A store and an observer; entries are applied by hand."""
+    """A store and an observer; the test applies the entries."""
 
     def __init__(self) -> None:
         self.out = Outbox(codec.encode, Now(0, 0))

@@ -47,7 +47,7 @@ def shown(role: str, state: str) -> Identity:
 @pytest.mark.parametrize("state", ["valid", "expired", "foreign root", "foreign swarm"])
 @pytest.mark.parametrize("role", ["manager", "worker", "nobody"])
 def test_mgr23_access_matches_the_table_for_every_message_and_role(role, state):
-    """Names are told apart here by hand, not by the table that is tested."""
+    """Names are told apart here explicitly, not by the table that is tested."""
     identity = shown(role, state)
     believed = state == "valid" and role != "nobody"
     for kind in get_args(Message):

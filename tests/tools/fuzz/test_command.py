@@ -1,4 +1,4 @@
-"""`python -m tools.fuzz` searches, shrinks and replays, and its hand-written scenario is pinned."""
+"""`python -m tools.fuzz` searches, shrinks and replays, and its fixed scenario is pinned."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ until: 15s
 
 @pytest.fixture
 def small_scenario(monkeypatch):
-    """Replace the hand-written scenario, which seed 1 runs, with a much shorter one."""
+    """Replace the fixed scenario, which seed 1 runs, with a much shorter one."""
     monkeypatch.setattr("tools.fuzz.target.SCENARIO", SMALL)
 
 

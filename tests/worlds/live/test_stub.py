@@ -105,7 +105,7 @@ def start():
 
 @pytest.fixture
 def backend():
-    """A server that the test answers by hand."""
+    """A server whose answers the test sends."""
     with socket.create_server((HERE, 0)) as server:
         server.settimeout(PATIENCE)
         yield server
