@@ -87,6 +87,8 @@ SUBPAGES = {
         "ARCHITECTURE",
         "Gossip internals <simswarm/swarm/gossip/README>",
         "docs/contributing/style",
+        "docs/contributing/recipes",
+        "docs/contributing/tests",
         "docs/contributing/invariants",
         "docs/contributing/hunted-members",
         "docs/contributing/gossip-validation",

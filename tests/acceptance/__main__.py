@@ -1,7 +1,6 @@
-"""Run the acceptance tests and write `tests/acceptance.md`.
+"""Run the acceptance tests and write `build/reports/acceptance.md`.
 
-Usage: `python -m tests.acceptance [ID …]`. An id may be a prefix: `rep` runs that area, and keeps
-the table's rows for the other areas.
+Usage: `python -m tests.acceptance [ID …]`. An id may be a prefix: `rep` runs only that area.
 """
 
 from __future__ import annotations
@@ -14,15 +13,16 @@ import pytest
 from tests.acceptance.table import (
     FAILS,
     HOLDS,
-    TABLE,
     TESTS,
     Proofs,
     areas,
     contradictions,
+    get_verdict,
     proofs,
     render,
-    verdicts,
 )
+from tests.acceptance.watched import LIST, invariant_names, watched
+from tools.origin import REPORTS
 
 
 class Outcomes:
@@ -48,7 +48,8 @@ class Outcomes:
 def main(wanted: list[str]) -> int:
     """Run the tests, write the table, and print how many rows hold."""
     listed, proved = areas(), proofs()
-    if wrong := contradictions(listed, proved):
+    checks, errors = watched(listed, LIST.read_text(), invariant_names())
+    if wrong := contradictions(listed, proved) + errors:
         print("\n".join(wrong))
         return 2
     asked: Proofs = {
@@ -58,10 +59,11 @@ def main(wanted: list[str]) -> int:
     tests = sorted({f"{TESTS}/{test}" for tests in asked.values() for test in tests})
     if tests:
         pytest.main(["-q", "--no-header", *tests], plugins=[outcomes])
-    known = verdicts(TABLE.read_text()) if TABLE.exists() else {}
-    known |= {id: outcomes.verdict(tests) for id, tests in asked.items()}
-    TABLE.write_text(render(listed, proved, known))
-    counts = Counter(verdict.partition(":")[0] for verdict in verdicts(TABLE.read_text()).values())
+    known = {id: outcomes.verdict(tests) for id, tests in asked.items()}
+    verdicts = {row.id: get_verdict(row, proved, known) for area in listed for row in area.rows}
+    REPORTS.mkdir(parents=True, exist_ok=True)
+    (REPORTS / "acceptance.md").write_text(render(listed, proved, verdicts, checks))
+    counts = Counter(verdict.partition(":")[0] for verdict in verdicts.values())
     print(", ".join(f"{count} {verdict}" for verdict, count in counts.most_common()))
     return 1 if FAILS in counts else 0
 

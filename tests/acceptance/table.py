@@ -17,14 +17,12 @@ from pathlib import Path
 from tests.paths import ROOT
 
 TESTS = ROOT / "tests"
-TABLE = TESTS / "acceptance.md"
 LISTS = Path(__file__).with_name("rows")
 
-HOLDS, FAILS, NO_TEST, NOT_RUN = "holds", "**fails**", "no test yet", "not run yet"
+HOLDS, FAILS, NO_TEST, NOT_RUN = "holds", "**fails**", "no test yet", "not run"
 
 _ID = r"[a-z]{3}\d\d"
 _TEST = re.compile(rf"^ *def (test_((?:{_ID}_)+)\w*)\(", re.M)
-_LINE = re.compile(rf"^\| ({_ID}) \| .* \| ([^|]+) \|$", re.M)
 
 
 @dataclass(frozen=True)
@@ -96,13 +94,17 @@ def contradictions(listed: Iterable[Area], proved: Proofs) -> list[str]:
     ]
 
 
-def verdicts(table: str) -> dict[str, str]:
-    """Return the verdict of each row in a written table."""
-    return dict(_LINE.findall(table))
+def get_verdict(row: Row, proved: Proofs, outcomes: Mapping[str, str]) -> str:
+    """Return a row's verdict; `outcomes` has those of the rows whose tests have run."""
+    if row.excuse:
+        return row.excuse
+    return outcomes.get(row.id, NOT_RUN) if row.id in proved else NO_TEST
 
 
-def render(listed: Iterable[Area], proved: Proofs, known: Mapping[str, str]) -> str:
-    """Return the table; `known` has the verdicts of rows with tests."""
+def render(
+    listed: Iterable[Area], proved: Proofs, verdicts: Mapping[str, str], checks: Mapping[str, str]
+) -> str:
+    """Return the table, with each row's verdict and the invariants that check it in every run."""
     lines = [
         "# Acceptance",
         "",
@@ -117,20 +119,11 @@ def render(listed: Iterable[Area], proved: Proofs, known: Mapping[str, str]) -> 
             "",
             f"Upstream: {area.source}",
             "",
-            "| row | says | upstream test | our test | verdict |",
-            "| --- | --- | --- | --- | --- |",
+            "| row | says | upstream test | our test | verdict | checked in every run by |",
+            "| --- | --- | --- | --- | --- | --- |",
         ]
-        lines += [_line(row, proved.get(row.id, ()), known) for row in area.rows]
+        for row in area.rows:
+            tests = "<br>".join(f"`{test}`" for test in proved.get(row.id, ()))
+            cells = row.id, row.says, row.upstream, tests, verdicts[row.id], checks[row.id]
+            lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"
-
-
-def _line(row: Row, tests: tuple[str, ...], known: Mapping[str, str]) -> str:
-    if row.excuse:
-        verdict = row.excuse
-    elif not tests:
-        verdict = NO_TEST
-    else:
-        verdict = known.get(row.id, NOT_RUN)
-        verdict = verdict if verdict in (HOLDS, FAILS) else NOT_RUN
-    named = "<br>".join(f"`{test}`" for test in tests)
-    return f"| {row.id} | {row.says} | {row.upstream} | {named} | {verdict} |"

@@ -3,30 +3,24 @@
 from __future__ import annotations
 
 from tests.acceptance.table import (
-    FAILS,
     HOLDS,
     NO_TEST,
     NOT_RUN,
-    TABLE,
     Area,
     Row,
     areas,
     contradictions,
+    get_verdict,
     proofs,
     render,
-    verdicts,
 )
 
-WRITE = "write it anew: python -m tests.acceptance"
 
-
-def test_the_table_is_up_to_date_and_no_row_of_it_fails():
-    listed, proved, written = areas(), proofs(), TABLE.read_text()
+def test_every_rule_has_a_test_or_an_excuse():
+    listed, proved = areas(), proofs()
     assert contradictions(listed, proved) == []
-    said = verdicts(written)
-    assert sorted(said) == sorted(row.id for area in listed for row in area.rows), WRITE
-    assert written == render(listed, proved, said), WRITE
-    assert not {id for id, verdict in said.items() if verdict in (FAILS, NOT_RUN)}, WRITE
+    rows = [row for area in listed for row in area.rows]
+    assert [row.id for row in rows if get_verdict(row, proved, {}) == NO_TEST] == []
 
 
 ROWS = (
@@ -46,14 +40,17 @@ def test_a_row_is_proved_by_the_tests_named_with_its_id(tmp_path):
 
 def test_the_table_shows_whether_each_row_passes():
     listed, proved = [Area("A", "a", ROWS)], {"abc01": ("test_x.py::test_abc01_it",)}
-    first = verdicts(render(listed, proved, {}))
+    first = {row.id: get_verdict(row, proved, {}) for row in ROWS}
     assert first == {
         "abc01": NOT_RUN,
         "abc02": "not built: wings",
         "abc03": NO_TEST,
         "abc04": "doesn't apply: it swims",
     }
-    assert verdicts(render(listed, proved, {"abc01": HOLDS, "abc03": HOLDS}))["abc03"] == NO_TEST
+    assert get_verdict(ROWS[0], proved, {"abc01": HOLDS}) == HOLDS
+    assert get_verdict(ROWS[2], proved, {"abc03": HOLDS}) == NO_TEST
+    table = render(listed, proved, first, dict.fromkeys(first, "nothing"))
+    assert "| abc01 | It holds. | TestA | `test_x.py::test_abc01_it` | not run | nothing |" in table
 
 
 def test_inconsistent_rows_are_reported():

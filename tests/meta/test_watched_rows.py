@@ -2,17 +2,29 @@
 
 from __future__ import annotations
 
+import re
+
+from simswarm.check.gossip import GossipMonitor
+from simswarm.check.monitor import Monitor
 from tests.acceptance.table import Area, Row, areas
-from tests.acceptance.watched import LIST, PAGE, invariant_names, render, watched
+from tests.acceptance.watched import LIST, invariant_names, watched
+from tests.paths import ROOT
 
-WRITE = "write it anew: python -m tests.acceptance.watched"
 
-
-def test_the_page_of_invariants_is_up_to_date():
-    listed = areas()
-    said, wrong = watched(listed, LIST.read_text(), invariant_names())
+def test_every_rule_is_listed_with_invariants_that_exist():
+    _, wrong = watched(areas(), LIST.read_text(), invariant_names())
     assert wrong == []
-    assert PAGE.read_text() == render(listed, said), WRITE
+
+
+def test_the_page_has_a_row_for_each_invariant_and_marks_those_of_simulations():
+    monitor = Monitor(lambda: 0, lambda *_: None)
+    monitor.add_invariants(GossipMonitor(lambda: 0, lambda: 0, lambda *_: None).invariants)
+    expected = {
+        invariant.name + " *" * (invariant in monitor.simulation_only_invariants)
+        for invariant in monitor.invariants
+    }
+    page = (ROOT / "docs/contributing/invariants.md").read_text()
+    assert set(re.findall(r"^\| ([^|]+) \| [A-Z]", page, re.MULTILINE)) == expected
 
 
 def test_mistakes_in_the_list_are_named():

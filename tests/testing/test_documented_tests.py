@@ -217,7 +217,6 @@ CASES = [
     ),
 ]
 FAIL_ON_THEIR_PAGE = {
-    (README, "test_a_planted_bug"),
     (TESTING, "test_no_leader_succeeds_itself"),
     (TESTING, "test_membership"),
     (TESTING, "test_elect_with_two"),

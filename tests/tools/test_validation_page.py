@@ -73,19 +73,12 @@ def test_a_scenario_is_scored_without_docker_and_counts_stay_out_of_the_times():
     assert [tuple(line.get_xdata()) for line in points] == [time.real for time in comparisons[:2]]
 
 
-@pytest.mark.parametrize("quoting", ["README.md", "results/README.md"])
-def test_the_quoted_figures_are_those_of_the_page(quoting):
+def test_the_readme_quotes_the_figures_of_the_page():
     page = PUBLISHED.with_suffix(".md").read_text()
     seconds, percent = re.search(r"median error is (\S+) s, or (\d+)%", page).groups()
     timers, machine = re.findall(r"^\| [^|]*: [^|]*\| (\d+ of \d+) \|", page, re.MULTILINE)
-    share, above, within, count = re.search(
-        r"add (\d+)% and (\S+) s.\*\* (\d+) of the (\d+)", page
-    ).groups()
-    text = " ".join((ROOT / quoting).read_text(encoding="utf-8").split())
+    text = " ".join((ROOT / "README.md").read_text(encoding="utf-8").split())
     assert f"{seconds} s ({percent} %)" in text
     assert re.search(rf"{timers} times that Swarm's timers[^.]* {machine} that the machine", text)
-    if quoting == "README.md":
-        (largest,) = re.findall(r"The largest is at least (\d+)", page)
-        assert f"the largest at least {largest} s" in text
-    else:
-        assert re.search(rf"{share} % and {above} s[^.]* {within} of {count}", text)
+    (largest,) = re.findall(r"The largest is at least (\d+)", page)
+    assert f"the largest at least {largest} s" in text

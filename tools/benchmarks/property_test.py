@@ -1,4 +1,4 @@
-"""Measure the CPU time of the README's passing property test.
+"""Measure the CPU time of the README's property test.
 
     python -m tools.benchmarks.property_test [--seeds 3]
 
