@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Sequence
-from itertools import pairwise
+from itertools import islice, pairwise
 from pkgutil import resolve_name
 from typing import Annotated, Any
 
@@ -183,23 +183,18 @@ def move_global_flags_first(arguments: Sequence[str]) -> list[str]:
     """Return the command line with its global flags moved to the front."""
     front: list[str] = []
     rest: list[str] = []
-    index = 0
-    while index < len(arguments):
-        word = arguments[index]
+    words = iter(arguments)
+    for word in words:
         if word == "--":
-            rest += arguments[index:]
-            break
-        if word in _SWITCHES or word.startswith("--format="):
+            rest += [word, *words]
+        elif word in _SWITCHES or word.startswith("--format="):
             front.append(word)
         elif word == "--format":
-            front += arguments[index : index + 2]
-            index += 1
+            front += [word, *islice(words, 1)]
         elif word in _TAKES_VALUE:
-            rest += arguments[index : index + 2]
-            index += 1
+            rest += [word, *islice(words, 1)]
         else:
             rest.append(word)
-        index += 1
     return front + rest
 
 

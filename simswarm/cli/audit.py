@@ -265,8 +265,7 @@ def _run_audit(
     _print_report(report, threshold, folder, outputs.command)
     if report.is_interrupted:
         raise typer.Exit(INTERRUPTED)
-    for warning in describe_unused_rules(report.findings, audit_input.acceptance_rules):
-        warn(f"warning: {warning}")
+    print_file_warnings(describe_unused_rules(report.findings, audit_input.acceptance_rules))
     with OptionalOutput("the fixes") as override:
         if outputs.overrides:
             write_override_files(

@@ -20,6 +20,7 @@ from simswarm.cli.state import (
 )
 from simswarm.cli.variables import CLIENT, ENV, ENV_FILE, build_variable_overrides
 from simswarm.quoting import quote
+from simswarm.scenario.shipped import find_scenario
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
@@ -87,8 +88,6 @@ def check(
 
 
 def _find_problems(file: str, settings: dict[str, Any]) -> list[Problem]:
-    from simswarm.scenario.shipped import find_scenario
-
     _, equals, files = file.partition("=")
     if equals and not os.path.exists(file) and os.path.isfile(files.partition(",")[0]):
         raise InvalidUsage(f"check takes files without a stack name: simswarm check {quote(files)}")

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from simswarm.cli import show
 from simswarm.cli.progress import show_spinner
 from simswarm.cli.state import print_detail, put
 from simswarm.cli.strategy import format_strategy_option
@@ -36,17 +37,15 @@ def track_shrinking_progress(path: Path) -> Iterator[OnText]:
             write_file(path, f"# {HEADER_START}; shrinking has not finished.\n{text}")
         entries = text.count("\n- ") + text.count("\n  - ")
         remaining = plural(entries, "list entry", "list entries")
-        show(f"shrinking: {remaining} (faults, events, …) left after {plural(runs, 'run')}")
+        report(f"shrinking: {remaining} (faults, events, …) left after {plural(runs, 'run')}")
 
-    with show_spinner("shrinking") as show:
+    with show_spinner("shrinking") as report:
         yield save
 
 
 def format_rerun_command(counterexample: Counterexample, path: Path | str) -> str:
     """Return the command that runs a counterexample from its file."""
-    from simswarm.cli.show import format_run_command
-
-    return format_run_command(path, *format_strategy_option(counterexample.strategy))
+    return show.format_run_command(path, *format_strategy_option(counterexample.strategy))
 
 
 def format_header_comment(counterexample: Counterexample, name: str) -> str:
@@ -131,8 +130,6 @@ def print_story(counterexample: Counterexample, path: Path | None) -> None:
 
     The output includes the faults that are necessary for the failure.
     """
-    from simswarm.cli import show
-
     finished_run = rerun_counterexample(counterexample, path)
     page = None if path is None else save_page(finished_run, path)
     show.print_header(finished_run.scenario, finished_run.seed)

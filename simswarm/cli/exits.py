@@ -93,7 +93,7 @@ def handle_errors(command: Callable[P, None]) -> Callable[P, None]:
         except typer.Exit:
             raise
         except KeyboardInterrupt:
-            _print_error_and_exit(INTERRUPTED, "interrupted")
+            print_error_and_exit(INTERRUPTED, "interrupted")
         except Exception as error:
             _exit_with_error(error)
 
@@ -143,22 +143,22 @@ def _exit_with_error(error: Exception) -> NoReturn:
 
     match error:
         case InvalidUsage():
-            _print_error_and_exit(USAGE, f"error: {error}")
+            print_error_and_exit(USAGE, f"error: {error}")
         case Unsupported():
-            _print_error_and_exit(USAGE, "; ".join(filter(None, (error.message, error.hint))))
+            print_error_and_exit(USAGE, "; ".join(filter(None, (error.message, error.hint))))
         case ScenarioError():
-            _print_error_and_exit(USAGE, error.message, getattr(error, "problems", ()))
+            print_error_and_exit(USAGE, error.message, getattr(error, "problems", ()))
         case SimswarmError(code="failed precondition"):
-            _print_error_and_exit(USAGE, f"error: {error.message}")
+            print_error_and_exit(USAGE, f"error: {error.message}")
         case PlantedBugCrashed():
-            _print_error_and_exit(FAILED, f"FAIL  {error}")
+            print_error_and_exit(FAILED, f"FAIL  {error}")
         case RunCrashed(cause=cause, saved=saved):
-            _report_bug(cause, saved, verbose=state.verbose)
+            _report_bug(cause, saved)
         case OSError():
             _abandon_unwritable_stdout()
-            _print_error_and_exit(USAGE, f"error: {describe_os_error(error)}")
+            print_error_and_exit(USAGE, f"error: {describe_os_error(error)}")
         case _:
-            _report_bug(error, None, verbose=state.verbose)
+            _report_bug(error, None)
 
 
 def _abandon_unwritable_stdout() -> None:
@@ -169,19 +169,19 @@ def _abandon_unwritable_stdout() -> None:
         discard_output(sys.stdout)
 
 
-def _report_bug(error: Exception, saved: str | None, *, verbose: bool) -> NoReturn:
+def _report_bug(error: Exception, saved: str | None) -> NoReturn:
     lines = [f"bug in simswarm: {type(error).__name__}: {error}"]
     lines += list(getattr(error, "__notes__", []))
-    if verbose:
+    if state.verbose:
         lines += traceback.format_exception(error)
     else:
         lines.append("run again with -v for the traceback")
     if saved:
         lines.append(f"saved {saved}: please report it with this file")
-    _print_error_and_exit(BUG, "\n".join(lines))
+    print_error_and_exit(BUG, "\n".join(lines))
 
 
-def _print_error_and_exit(code: int, text: str, problems: Sequence[Problem] = ()) -> NoReturn:
+def print_error_and_exit(code: int, text: str, problems: Sequence[Problem] = ()) -> NoReturn:
     """Print an error to stderr, and in the requested machine-readable format; then exit."""
     # Problems have escaped the values that they quote.
     warn(*(text.rstrip().splitlines() if problems else split_message(text)))

@@ -28,6 +28,7 @@ from simswarm.cli.options import read_seeds
 from simswarm.cli.outputs import identify_file
 from simswarm.cli.progress import show_spinner
 from simswarm.cli.state import print_result, print_status, put, state, warn
+from simswarm.extras import MissingExtra, UnsupportedPlatform
 from simswarm.files.userfiles import (
     LONGEST_LINE,
     OptionalOutput,
@@ -259,8 +260,6 @@ def _restart_with_fixed_hash_seed() -> None:
 @contextmanager
 def _add_directory_to_import_path(file: Path) -> Iterator[None]:
     """Put a file's directory on the import path, after the lab has loaded its own dependencies."""
-    from simswarm.extras import MissingExtra
-
     importlib.import_module("simswarm.lab.search")
     with suppress(MissingExtra, ImportError):  # Only `lab.Process` needs greenlet and POSIX.
         importlib.import_module("simswarm.lab.process.program")
@@ -273,7 +272,6 @@ def _add_directory_to_import_path(file: Path) -> Iterator[None]:
 
 
 def _load_class(file: Path, name: str) -> Any:
-    from simswarm.extras import MissingExtra, UnsupportedPlatform
     from simswarm.files.problems import did_you_mean
     from simswarm.lab.tracebacks import describe_exception
 

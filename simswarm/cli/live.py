@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from simswarm.cli import show
 from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, print_failure
 from simswarm.cli.help import Command
 from simswarm.cli.live_setup import (
@@ -58,6 +59,8 @@ from simswarm.cli.strategy import STRATEGY, format_strategy_option
 from simswarm.cli.variables import ENV, ENV_FILE
 from simswarm.extras import is_installed, needed_by
 from simswarm.quoting import format_command, quote
+from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NotFound
+from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
@@ -335,8 +338,6 @@ def down(
 def _tear_down_swarm(folder: StateFolder, *, keep: bool) -> str | None:
     """Tear down one swarm and print the outcome. Return the reason if anything may be left."""
     from simswarm.live.supervisor.takedown import take_down
-    from simswarm.swarm.base.errors import FailedPrecondition, NotFound
-    from simswarm.swarm.base.words import plural
 
     if folder.exists:  # A machine that doesn't respond keeps this waiting.
         print_status(f"stopping the live swarm '{folder.name}'")
@@ -385,7 +386,6 @@ def watch(
         simswarm live watch
         simswarm live watch --format ndjson --kind 'task.*' --for 30s
     """
-    from simswarm.cli.show import print_new_story_lines
     from simswarm.live.docker_swarm.world import DockerWorld
     from simswarm.live.masking import SwarmSecrets, mask_errors
     from simswarm.live.story import watch_records, watch_story
@@ -405,7 +405,7 @@ def watch(
                 _print_matching_records(records, kind or ["*"], node or ["*"], secrets)
             return
         for lines in watch_story(world, secrets, duration):
-            print_new_story_lines(lines)
+            show.print_new_story_lines(lines)
             if state.is_stdout_closed:
                 return
     except KeyboardInterrupt:
@@ -469,7 +469,6 @@ def run(
         simswarm live run leader-crash
         simswarm live run scenario.yaml --swarm docker
     """
-    from simswarm.cli import show
     from simswarm.cli.progress import print_in_background, show_spinner
     from simswarm.live.runner import InterruptedRun
     from simswarm.live.session import run_live
@@ -531,8 +530,6 @@ def _print_running_swarm_hints(name: str, dir: Path | None, *, has_hosts: bool) 
 
 def _exit_if_unsupported(problems: list[Problem]) -> None:
     """Print all problems, and exit if any of them prevents a live run."""
-    from simswarm.swarm.base.words import plural
-
     refused = [problem for problem in problems if problem.is_error]
     for problem in problems:
         print_status(*problem.text().splitlines())
@@ -563,7 +560,6 @@ def _report_run(
     finished_run: Run, arguments: list[str], options: list[str], save_error: str
 ) -> None:
     """Print what follows a run's story."""
-    from simswarm.cli import show
     from simswarm.live.containers import describe_real_images
 
     print_detail()
@@ -602,7 +598,6 @@ def _report_run(
 
 def _get_state_directory(name: str, dir: Path | None) -> StateFolder:
     from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
-    from simswarm.swarm.base.errors import InvalidSpec
 
     try:
         return StateFolder(name, dir or DEFAULT_ROOT)

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 
 import typer
 
-from simswarm.cli.exits import LIVE, InvalidUsage, handle_errors, print_failure
-from simswarm.cli.state import split_message, warn
+from simswarm.cli.exits import LIVE, InvalidUsage, handle_errors, print_error_and_exit
 from simswarm.cli.strategy import apply_strategy_option
+from simswarm.swarm.base.errors import ScenarioError, SimswarmError, StrategyError, Unavailable
 
 if TYPE_CHECKING:
     from simswarm.files.problems import Problem
@@ -51,12 +51,6 @@ def handle_live_errors(command: Callable[P, None]) -> Callable[P, None]:
     @handle_errors
     @functools.wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> None:
-        from simswarm.swarm.base.errors import (
-            ScenarioError,
-            SimswarmError,
-            StrategyError,
-            Unavailable,
-        )
         from simswarm.worlds.live.interrupts import raise_on_first_interrupt_only
 
         try:
@@ -67,10 +61,7 @@ def handle_live_errors(command: Callable[P, None]) -> Callable[P, None]:
         except (ScenarioError, StrategyError):
             raise
         except SimswarmError as error:
-            message = f"refused: {error.message}"
-            warn(*split_message(message))
-            print_failure(LIVE, message)
-            raise typer.Exit(LIVE) from None
+            print_error_and_exit(LIVE, f"refused: {error.message}")
 
     return run
 

@@ -11,6 +11,16 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli.bundles import open_bundle, warn_if_not_repeatable
+from simswarm.cli.counterexamples import (
+    HEADER_START,
+    encode_counterexample,
+    format_header_comment,
+    format_necessity,
+    format_rerun_command,
+    list_caveats,
+    save_counterexample,
+    track_shrinking_progress,
+)
 from simswarm.cli.exits import OK, InvalidUsage, handle_errors
 from simswarm.cli.repetition import repeat_run
 from simswarm.cli.state import print_json, print_status, put, state
@@ -50,15 +60,6 @@ def shrink(
     Example:
         simswarm shrink last --out minimal.yaml
     """
-    from simswarm.cli.counterexamples import (
-        encode_counterexample,
-        format_header_comment,
-        format_necessity,
-        format_rerun_command,
-        list_caveats,
-        save_counterexample,
-        track_shrinking_progress,
-    )
     from simswarm.runner.results.journal import compute_short_id
 
     opened = open_bundle(bundle)
@@ -122,8 +123,6 @@ def _refuse_overwriting_user_file(out: Path, opened: Bundle) -> None:
     A bundle doesn't record the directory in which its run was started, so the run's input files
     can't be recognized by their paths.
     """
-    from simswarm.cli.counterexamples import HEADER_START
-
     if not out.is_file() or out.stat().st_size == 0:
         return
     header = f"# {HEADER_START}".encode()

@@ -260,10 +260,7 @@ def _report_validation(report: _Report, validation: Validation) -> None:
     validator = report.validator
 
     def show() -> None:
-        put("")
-        for line in format_validation_report(validation, everything=state.verbose):
-            put(line)
-        put("")
+        put("", *format_validation_report(validation, everything=state.verbose), "")
         for column, why in validator.refused.items():
             print_text(*split_message(f"the column {column} was refused: {why}"))
         for column, why in validator.failures.items():
