@@ -104,12 +104,14 @@ class StoryWriter:
     """The lines of a story, and the scenario event to which the next line may be attributed."""
 
     def __init__(self, *, has_begun: bool, run_length: Duration) -> None:
-        """Create a writer without lines. Unless `has_begun`, drop ordinary lines until `begin`."""
+        """Create a writer without lines. Ordinary lines are dropped while `has_begun` is False."""
         self.lines: list[Line] = []
         self.run_length = run_length
-        self._has_begun = has_begun
+        self.has_begun = has_begun
+        """False while the swarm is still forming, which the story omits."""
         self._is_suppressing = False
-        self._event = ""
+        self.pending_event = ""
+        """The label of the latest event, or "" once a line has been attributed to that event."""
         self._event_at: Instant = -1
         self._responded_at: Instant = -1
         """The time at which a command of the latest event last succeeded."""
@@ -117,15 +119,6 @@ class StoryWriter:
         """Events that issued commands at the same time, so that the cause of a line is ambiguous.
         """
         self._repeat_counts: dict[str, int] = {}
-
-    @property
-    def has_begun(self) -> bool:
-        """False while the swarm is still forming, which the story omits."""
-        return self._has_begun
-
-    def begin(self) -> None:
-        """Accept ordinary lines from now on."""
-        self._has_begun = True
 
     def discard_deployment(self) -> None:
         """Discard the lines and repetitions so far. Keep invariant violations and stuck updates."""
@@ -153,19 +146,19 @@ class StoryWriter:
                 the line is attributed to a recent event, provided that this is unambiguous.
             **attributes: Further attributes of the `Line`.
         """
-        if not self._has_begun or self._is_suppressing:
+        if not self.has_begun or self._is_suppressing:
             return
         remark = f"event {event}" if event else ""
         if event is not None:
-            self._event = "" if event == self._event else self._event
-        elif self._event in self._concurrent_events and len(self._concurrent_events) > 1:
+            self.pending_event = "" if event == self.pending_event else self.pending_event
+        elif self.pending_event in self._concurrent_events and len(self._concurrent_events) > 1:
             pass  # several simultaneous commands could be the cause, so none is named
-        elif self._event and 0 <= t - self._event_at <= ATTRIBUTION_WINDOW:
-            remark = f"event {self._event}"
-            self._event = ""
-        elif self._event and self._follows_late_response(t):
-            remark = f"event {self._event} at {format_time(self._event_at, self.run_length)}"
-            self._event = ""
+        elif self.pending_event and 0 <= t - self._event_at <= ATTRIBUTION_WINDOW:
+            remark = f"event {self.pending_event}"
+            self.pending_event = ""
+        elif self.pending_event and self._follows_late_response(t):
+            remark = f"event {self.pending_event} at {format_time(self._event_at, self.run_length)}"
+            self.pending_event = ""
         self.insert(Line(t, text, remark, **attributes))
 
     def remove_line(self, t: Instant, text: str) -> None:
@@ -175,7 +168,7 @@ class StoryWriter:
     def add_editable_line(self, t: Instant) -> Callable[[str], None]:
         """Add a line whose text may still change, and return the function that sets the text."""
         line = Line(t, "")
-        if self._has_begun:
+        if self.has_begun:
             self.insert(line)
         return partial(setattr, line, "text")
 
@@ -199,23 +192,18 @@ class StoryWriter:
 
     # ── attribution to events ────────────────────────────────────────────────────────────────
 
-    @property
-    def pending_event(self) -> str:
-        """The label of the latest event, or "" once a line has been attributed to that event."""
-        return self._event
-
     def begin_event(self, t: Instant, event: str, *, is_command: bool) -> None:
         """Make the event with the id `event` the presumed cause of the next line."""
         if t != self._event_at:
             self._concurrent_events.clear()
-        self._event = event
+        self.pending_event = event
         self._event_at = t
         if is_command:
             self._concurrent_events[event] = None
 
     def end_event(self, t: Instant, event: str) -> None:
         """Make the end of an event's `for` the presumed cause of the next line."""
-        self._event = f"{event} ends" if event else ""
+        self.pending_event = f"{event} ends" if event else ""
         self._event_at = t
 
     def note_command_failure(self, event: str) -> None:
@@ -224,7 +212,7 @@ class StoryWriter:
 
     def note_command_success(self, t: Instant, event: str | None) -> None:
         """Open another attribution window, if the command belongs to the pending event."""
-        if event == self._event:
+        if event == self.pending_event:
             self._responded_at = t
 
     def _follows_late_response(self, t: Instant) -> bool:

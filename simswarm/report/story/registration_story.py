@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from simswarm.report.facts.history import RunHistory
-from simswarm.report.facts.links import FaultyLinks
+from simswarm.report.facts.links import FaultyLinks, LinkRecord
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace import committed, consensus, faults, nodes
 from simswarm.swarm.base.trace.record import TraceRecord
@@ -62,12 +62,7 @@ class RegistrationNarrator:
             ):
                 # The node can't register, although its dockerd runs.
                 self._excluded.add(record.node)
-            case (
-                faults.NetworkPartitioned()
-                | faults.LinkChanged()
-                | faults.NetworkHealed()
-                | faults.RoutesChanged()
-            ):
+            case _ if isinstance(record, LinkRecord):
                 self._links.on_record(record)
             case _:
                 return
