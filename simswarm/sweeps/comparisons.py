@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from simswarm.report.plots.figure import Cell, Drawing
 from simswarm.report.plots.grid import Square, plot_grid
-from simswarm.report.plots.sample import format_bound
+from simswarm.report.plots.sample import format_number
 from simswarm.report.plots.tradeoff import Point, plot_tradeoff
 from simswarm.runner.results.journal import Row
 from simswarm.sweeps.axes import Axis
@@ -125,23 +125,15 @@ def _compare_medians(
     squares = {}
     for pair, rows in worst.items():
         values = sample(rows, measure)
-        if (median := values.quantile(0.5)) is not None:
-            text = _format_number(median)
-        else:
-            bound = values.quantile_bound(0.5)
-            text = "" if bound is None else format_bound(bound).removesuffix(" s")
+        text = values.format_brief_quantile(0.5)
         text += "?" * (values.size < len(rows))
         text += "*" * any(_count_passes(cell) < len(cell) for cell in groups[pair])
         counts = {"runs": len(rows), "passed": _count_passes(rows), "measured": values.size}
         darkness = min(1, WORST_KNOWN * (costs[pair] - low) / (high - low or 1))
         squares[pair] = Square(text, darkness, {**counts, **values.quantile_columns([50])})
-    best, last = (_format_number(axis.sign * cost) + axis.spaced_symbol for cost in (low, high))
+    best, last = (format_number(axis.sign * cost) + axis.spaced_symbol for cost in (low, high))
     key = {f"best: {best}": 0.0, f"worst: {last}": WORST_KNOWN} if min(costs.values()) < inf else {}
     return squares, key | ({"never reached, or no value": 1.0} if inf in costs.values() else {})
-
-
-def _format_number(value: float) -> str:
-    return f"{value:.3g}" if abs(value) < 100 else f"{value:.0f}"
 
 
 def draw_tradeoff(

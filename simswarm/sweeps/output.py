@@ -16,7 +16,7 @@ from itertools import zip_longest
 from textwrap import wrap
 
 from simswarm.report.pipeline import CiOutcome, Status
-from simswarm.report.plots.sample import Sample, build_censoring_notes, format_bound
+from simswarm.report.plots.sample import Sample, build_censoring_notes
 from simswarm.swarm.base.words import plural
 from simswarm.sweeps.checks import CheckResult
 from simswarm.sweeps.job import COUNTS, Cell
@@ -160,18 +160,11 @@ def _format_sample(sample: Sample, unit: str) -> str | None:
     """Return the median, and the 10th and 90th percentiles if they differ; None without values."""
     if not sample.size:
         return None
-    low, median, high = (_format_quantile(sample, share) for share in (0.1, 0.5, 0.9))
+    low, median, high = (sample.format_brief_quantile(share) for share in (0.1, 0.5, 0.9))
     if median == "1":
         unit = re.sub(r"^( .+)s$", r"\1", unit)  # What is counted becomes singular.
     text = f"{median}{unit}" if low == high else f"{median}{unit} ({low}..{high})"
     return f"{text}, {plural(sample.unmeasured, 'run')} not measured" if sample.unmeasured else text
-
-
-def _format_quantile(sample: Sample, share: float) -> str:
-    value = sample.quantile(share)
-    if value is None:
-        return format_bound(sample.quantile_bound(share) or 0).removesuffix(" s")
-    return f"{value:.3g}" if value < 100 else f"{value:.0f}"
 
 
 # ── layout ───────────────────────────────────────────────────────────────────────────────────

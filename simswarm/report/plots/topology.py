@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from textwrap import fill
 from typing import TYPE_CHECKING
 
@@ -36,6 +37,7 @@ def plot_topology(cluster: Cluster, *, ax: Axes | None = None) -> Drawing:
     canvas = Canvas("; ".join(["Topology", *legend]), ax, height=4.5)
     canvas.notes += legend
     axes = canvas.axes
+    write = partial(axes.text, ha="center", va="center")
     places = _compute_layout(network)
     rows: list[dict[str, Cell]] = []
     for a, b, link in network.graph.edges(data="link"):
@@ -46,15 +48,7 @@ def plot_topology(cluster: Cluster, *, ax: Axes | None = None) -> Drawing:
         share = 0.5 if y1 == y2 else 0.22  # near the rack, before links cross
         x, y = x1 + share * (x2 - x1), y1 + share * (y2 - y1)
         box = {"color": "white", "pad": 1}
-        axes.text(
-            x,
-            y,
-            _format_link_label(link),
-            size=canvas.get_font_size(7),
-            ha="center",
-            va="center",
-            bbox=box,
-        )
+        write(x, y, _format_link_label(link), size=canvas.get_font_size(7), bbox=box)
         values = (a, b, link.latency / 1e9, link.bandwidth * 8 or None, is_weak)
         rows.append(dict(zip(COLUMNS, values, strict=True)))
     for name, (x, y) in places.items():
@@ -66,15 +60,7 @@ def plot_topology(cluster: Cluster, *, ax: Axes | None = None) -> Drawing:
             "linestyle": "--" if {name} in weak else "-",
             "linewidth": 1.5,
         }
-        axes.text(
-            x,
-            y,
-            _format_box_label(name, members),
-            size=canvas.get_font_size(9),
-            ha="center",
-            va="center",
-            bbox=box,
-        )
+        write(x, y, _format_box_label(name, members), size=canvas.get_font_size(9), bbox=box)
         rows += [{"from": node, "to": name} for node in members]
     axes.set(xlim=(-1.3, 1.3), ylim=(-1.3, 1.3))
     axes.set_axis_off()
