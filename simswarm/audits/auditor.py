@@ -32,7 +32,7 @@ from simswarm.audits.checks.readers import (
     describe_unpinned_jobs,
     list_separate_files_assumptions,
 )
-from simswarm.audits.comparison import Comparison, build_audited_version, compare_versions
+from simswarm.audits.comparison import Comparison, compare_versions
 from simswarm.audits.experiments.jobs import Progress
 from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.experiments.transition import plan_transition
@@ -79,7 +79,7 @@ class Auditor:
             ScenarioError: The swarm refuses to deploy a stack.
         """
         results = prepare_results(audit_input)
-        state = _AuditState(audit_input, results.setup, results)
+        state = _AuditState(results.setup, results)
         try:
             self._runner.run_all(results, "experiments", vary_start_times=True)
             if against is not None:
@@ -96,12 +96,10 @@ class Auditor:
 
     def _compare(self, against: AuditInput, state: _AuditState) -> Comparison:
         """Audit the old stack, deploy the new stack over it, and compare the findings."""
-        audit_input = state.audit_input
-        old_results = self._runner.run_all(prepare_results(against), "the old stack")
-        old = build_audited_version(against, old_results)
-        new = build_audited_version(audit_input, state.results)
+        old = self._runner.run_all(prepare_results(against), "the old stack")
+        new = state.results
         audited = state.selected.profiles
-        transition = plan_transition(against, audit_input, old.checked_services, audited)
+        transition = plan_transition(against, new.audit_input, old.checked_services, audited)
         if transition is None:
             return compare_versions(old, new, None)
         return compare_versions(old, new, (transition, self._runner.run_deploy(transition)))
@@ -111,7 +109,6 @@ class Auditor:
 class _AuditState:
     """The results of an audit so far. A report can be built from them at any time."""
 
-    audit_input: AuditInput
     selected: Setup
     """The services to audit. Unlike `results.setup`, it includes those that never start."""
     results: StackResults
@@ -136,7 +133,7 @@ class _AuditState:
         """Return the findings with their fixes, the worst first."""
         comparison = self.comparison or Comparison(self.results.findings)
         findings = comparison.merge_findings()
-        rules = self.audit_input.acceptance_rules
+        rules = self.results.audit_input.acceptance_rules
         entries = []
         for key, finding in findings.items():
             limitation = self._explain_limitation(finding)
@@ -182,14 +179,14 @@ class _AuditState:
         unreachable = [service for check, service in findings if check == "unreachable"]
         return (
             *list_separate_files_assumptions(setup),
-            *describe_unpinned_jobs(setup, self.audit_input),
+            *describe_unpinned_jobs(setup, self.results.audit_input),
             *describe_doubtful_routes(setup, unreachable),
             *describe_ambiguous_hosts(setup),
         )
 
     def build_report(self, runs: int, *, is_interrupted: bool) -> Report:
         """Return the report of the results so far."""
-        audit_input = self.audit_input
+        audit_input = self.results.audit_input
         selected = self.selected
         results = self.results
         excluded = find_short_lived_services(audit_input.scenario)

@@ -26,7 +26,6 @@ from simswarm.audits.checks.host_names import check_lost_hosts, describe_new_hos
 from simswarm.audits.checks.upgrades import find_version_change
 from simswarm.audits.experiments.kinds import Deploy, describe_experiment
 from simswarm.audits.experiments.observation import Observation
-from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.experiments.transition import Change, Transition, pair_services
 from simswarm.audits.experiments.weakness import UPDATE_KEY
 from simswarm.audits.fixes.proposal import Proposal
@@ -55,40 +54,6 @@ _FIXED_WITH_LESS_REDUNDANCY = (
     "update-stuck",
 )
 """The checks for outages whose fix may be a pin, fewer replicas or `order: stop-first`."""
-
-
-@dataclass(frozen=True)
-class AuditedVersion:
-    """One version of a stack, with the results of its experiments."""
-
-    audit_input: AuditInput
-    """The complete stack, including the services that were not audited."""
-    setup: Setup
-    """The services that were audited, and that start."""
-    findings: Mapping[Key, Finding]
-    unchecked: Sequence[str]
-    skipped: Mapping[str, str]
-    """The services that were left out of the experiments, each with its line in `unchecked`."""
-    has_gaps: bool
-    """True if an experiment gave no result."""
-
-    @property
-    def checked_services(self) -> list[str]:
-        """The services that start, and about which the experiments allow conclusions."""
-        return [] if self.setup.baseline is None else list(self.setup.profiles)
-
-
-def build_audited_version(audit_input: AuditInput, results: StackResults) -> AuditedVersion:
-    """Return a stack's results for a comparison. `audit_input` includes the skipped services."""
-    observations = results.observations.values()
-    return AuditedVersion(
-        audit_input,
-        results.setup,
-        results.findings,
-        results.unchecked,
-        results.skipped,
-        has_gaps=any(observation.incomplete_reason for observation in observations),
-    )
 
 
 @dataclass(frozen=True)
@@ -146,7 +111,7 @@ class Comparison:
 
 
 def compare_versions(
-    old: AuditedVersion, new: AuditedVersion, deploy: tuple[Transition, Observation] | None
+    old: StackResults, new: StackResults, deploy: tuple[Transition, Observation] | None
 ) -> Comparison:
     """Compare two versions of a stack.
 
@@ -211,19 +176,14 @@ def compare_versions(
     )
 
 
-def _match_findings(
-    old: AuditedVersion, new: AuditedVersion
-) -> tuple[dict[Key, Finding], set[Key]]:
+def _match_findings(old: StackResults, new: StackResults) -> tuple[dict[Key, Finding], set[Key]]:
     """Return the findings, each with a new cause if it has one, and the keys of the others."""
     changes = pair_services(old.setup.profiles, new.setup.profiles)
-    earlier: dict[str | None, list[Finding]] = {}
-    for finding in old.findings.values():
-        earlier.setdefault(finding.service, []).extend((finding, *finding.alternatives))
     findings = {}
     known = set()
     for key, finding in new.findings.items():
         change = changes.get(finding.service or "")
-        before = earlier.get(finding.service if change is None else change.before.name, [])
+        before = _list_findings(old, finding.service if change is None else change.before.name)
         candidates = (
             candidate
             for candidate in (finding, *finding.alternatives)
@@ -235,12 +195,18 @@ def _match_findings(
     return findings, known
 
 
+def _list_findings(results: StackResults, service: str | None) -> list[Finding]:
+    """Return the findings of a service, and their alternatives."""
+    own = (finding for finding in results.findings.values() if finding.service == service)
+    return [item for finding in own for item in (finding, *finding.alternatives)]
+
+
 def _has_new_cause(finding: Finding, earlier: Iterable[Finding]) -> bool:
     known = [cause for old in earlier if not finding.is_worse_than(old) for cause in old.causes]
     return not all(any(old.includes(cause) for old in known) for cause in finding.causes)
 
 
-def _find_regressions(old: AuditedVersion, new: AuditedVersion) -> set[Key]:
+def _find_regressions(old: StackResults, new: StackResults) -> set[Key]:
     """Return the keys of the findings that undoing the change to their service safely removes."""
     changes = pair_services(old.setup.profiles, new.setup.profiles)
     regressions = set()
@@ -266,21 +232,11 @@ def _find_regressions(old: AuditedVersion, new: AuditedVersion) -> set[Key]:
     return regressions
 
 
-def _list_resolved_findings(
-    old: AuditedVersion, new: AuditedVersion, change: Change
-) -> Iterator[Finding]:
-    """Yield the old findings of a service with a cause that is gone, or has become less severe."""
-    remaining = [
-        item
-        for finding in new.findings.values()
-        if finding.service == change.after.name
-        for item in (finding, *finding.alternatives)
-    ]
-    for finding in old.findings.values():
-        if finding.service == change.before.name:
-            for item in (finding, *finding.alternatives):
-                if _has_new_cause(item, remaining):
-                    yield item
+def _list_resolved_findings(old: StackResults, new: StackResults, change: Change) -> list[Finding]:
+    """Return the old findings of a service with a cause that is gone, or has become less severe."""
+    remaining = _list_findings(new, change.after.name)
+    earlier = _list_findings(old, change.before.name)
+    return [finding for finding in earlier if _has_new_cause(finding, remaining)]
 
 
 def _outweighs(resolved: Finding, finding: Finding) -> bool:
@@ -291,7 +247,7 @@ def _outweighs(resolved: Finding, finding: Finding) -> bool:
 # ── what could not be compared ───────────────────────────────────────────────────────────────
 
 
-def _find_unchanged_skipped_services(old: AuditedVersion, new: AuditedVersion) -> dict[str, str]:
+def _find_unchanged_skipped_services(old: StackResults, new: StackResults) -> dict[str, str]:
     """Return the entries of `new.skipped` that the old stack has too, with the same spec."""
     before = {spec.name: spec for spec in old.audit_input.scenario.services}
     return {
@@ -301,13 +257,13 @@ def _find_unchanged_skipped_services(old: AuditedVersion, new: AuditedVersion) -
     }
 
 
-def _list_newly_audited_services(old: AuditedVersion, new: AuditedVersion) -> list[str]:
+def _list_newly_audited_services(old: StackResults, new: StackResults) -> list[str]:
     """Return the audited services that the old stack has too, but that weren't audited there."""
     skipped = {spec.name for spec in old.audit_input.scenario.services} - {*old.checked_services}
     return [name for name in new.checked_services if name in skipped]
 
 
-def _describe_stopped_services(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+def _describe_stopped_services(old: StackResults, new: StackResults) -> Iterator[str]:
     """Name the services that no longer run. They have no findings, so they would pass unnoticed."""
     ran = [spec.name for spec in old.audit_input.scenario.services if spec.mode != Replicated(0)]
     modes = {spec.name: spec.mode for spec in new.audit_input.scenario.services}
@@ -319,14 +275,14 @@ def _describe_stopped_services(old: AuditedVersion, new: AuditedVersion) -> Iter
         yield f"no longer in the stack: {', '.join(removed)}"
 
 
-def _describe_closed_ports(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+def _describe_closed_ports(old: StackResults, new: StackResults) -> Iterator[str]:
     """Name the ports that no service publishes any more. No request is sent to them to fail."""
     before, after = (_list_published_ports(version.audit_input) for version in (old, new))
     if closed := [f"{port} ({name})" for port, name in before.items() if port not in after]:
         yield f"this deploy stops publishing: {', '.join(closed)}"
 
 
-def _describe_changed_networks(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+def _describe_changed_networks(old: StackResults, new: StackResults) -> Iterator[str]:
     """Name the networks with other options, which `docker stack deploy` silently ignores."""
     before, after = (_list_own_networks(version.audit_input) for version in (old, new))
     if changed := [name for name, network in after.items() if before.get(name, network) != network]:
@@ -353,7 +309,7 @@ def _list_published_ports(audit_input: AuditInput) -> dict[str, str]:
     return ports
 
 
-def _describe_gaps(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
+def _describe_gaps(old: StackResults, new: StackResults) -> Iterator[str]:
     if skipped := _list_newly_audited_services(old, new):
         yield f"all findings count as new for {', '.join(skipped)}: not audited in the old stack"
     if old.has_gaps and not new.has_gaps:
@@ -361,7 +317,7 @@ def _describe_gaps(old: AuditedVersion, new: AuditedVersion) -> Iterator[str]:
 
 
 def _list_unchecked_deploys(
-    old: AuditedVersion, new: AuditedVersion, simulated: Collection[str]
+    old: StackResults, new: StackResults, simulated: Collection[str]
 ) -> Iterator[str]:
     """Yield the services whose data is at risk, but whose deploy is not among the `simulated`."""
     # A service that never ran on the real cluster has written no data.

@@ -33,6 +33,8 @@ from simswarm.scenario.safe_changes import MAX_TESTED_ATTEMPTS
 class StackResults:
     """The observations and findings collected so far for one version of a stack."""
 
+    audit_input: AuditInput
+    """The complete stack, including the services that are not audited."""
     setup: Setup
     observations: dict[Experiment, Observation] = field(default_factory=dict)
     never_running: list[Finding] = field(default_factory=list)
@@ -44,6 +46,16 @@ class StackResults:
     skipped: dict[str, str] = field(default_factory=dict)
     """The services that were left out of the experiments, each with its line in `unchecked`."""
     undeclared: InferredOneShots = field(default_factory=InferredOneShots)
+
+    @property
+    def checked_services(self) -> list[str]:
+        """The services that start, and about which the experiments allow conclusions."""
+        return [] if self.setup.baseline is None else list(self.setup.profiles)
+
+    @property
+    def has_gaps(self) -> bool:
+        """True if an experiment gave no result."""
+        return any(observation.incomplete_reason for observation in self.observations.values())
 
     def add(self, observations: Mapping[Experiment, Observation]) -> None:
         """Add observations, and recompute the findings."""
@@ -68,7 +80,7 @@ def prepare_results(audit_input: AuditInput) -> StackResults:
 
     Services that aren't meant to keep running are excluded without such an entry.
     """
-    complete = audit_input.scenario
+    complete = audit_input
     undeclared = infer_one_shots(audit_input.scenario)
     excluded = (*find_short_lived_services(audit_input.scenario), *undeclared.likely_one_shots)
     audit_input = audit_input.without_services(excluded)
@@ -86,8 +98,8 @@ def prepare_results(audit_input: AuditInput) -> StackResults:
         if name not in skipped
     ]
     setup = build_setup(audit_input.without_services(skipped))
-    unchecked += describe_reduced_quorums(complete, setup.profiles)
-    return StackResults(setup, unchecked=unchecked, skipped=lines, undeclared=undeclared)
+    unchecked += describe_reduced_quorums(complete.scenario, setup.profiles)
+    return StackResults(complete, setup, unchecked=unchecked, skipped=lines, undeclared=undeclared)
 
 
 def _describe_incomplete_experiments(results: StackResults) -> Iterator[str]:

@@ -76,7 +76,8 @@ def test_a_first_deploy_that_fails_with_some_seeds_is_a_finding(tmp_path):
         "api": {"image": "app:1", "deploy": deploy(memory="1536m", replicas=2)},
     }
     cluster = {"managers": 3, "workers": 3, "nodes": {"w1": {"memory": "4g"}}}
-    results = StackResults(set_up(tmp_path, services, cluster=cluster))
+    setup = set_up(tmp_path, services, cluster=cluster)
+    results = StackResults(setup.audit_input, setup)
     ExperimentRunner(InProcess()).run(results, [Crash(("m1",), seed=seed) for seed in (4, 5, 6)])
     finding = results.findings["no-room", "db"]
     assert finding.message.startswith("the first deploy can leave db without a node (seed ")
