@@ -37,7 +37,6 @@ from simswarm.audits.inputs.constraint_mistakes import find_constraint_mistake
 from simswarm.audits.inputs.origin import find_origin
 from simswarm.audits.results import StackResults
 
-_LOSES_REQUESTS = "deploy-loses-requests"
 _MAX_TASKS_TO_VARY = 10
 """The largest task count for which a release is repeated with other start-up times. Those runs only
 refine a finding, and take minutes for large services.
@@ -74,14 +73,10 @@ class ExperimentRunner:
             more += list_crashes_after_patch(results.setup, patched)
         else:
             more += list_patch_retries(results.setup, patched)
-        services_losing_requests = [
-            finding.service
-            for finding in results.findings.values()
-            if finding.check == _LOSES_REQUESTS
-        ]
         for name, profile in results.setup.profiles.items():
             can_vary = not profile.is_start_time_known and profile.tasks <= _MAX_TASKS_TO_VARY
-            if vary_start_times and name in services_losing_requests and can_vary:
+            loses_requests = ("deploy-loses-requests", name) in results.findings
+            if vary_start_times and loses_requests and can_vary:
                 more += [Release(name, "good", time) for time in START_TIMES]
         self.run(results, more)
         return results

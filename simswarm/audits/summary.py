@@ -11,7 +11,7 @@ from typing import Literal
 
 from simswarm.audits.report import Entry, Report, Threshold, Verdict, get_report_column
 from simswarm.audits.wording import describe_risk
-from simswarm.swarm.base.words import plural
+from simswarm.swarm.base.words import join_names, plural
 
 _DOWNTIME_CHECKS = ("broken-release", "deploy-loses-requests", "patching", "single-replica")
 
@@ -32,8 +32,7 @@ class Group:
     @property
     def risk(self) -> str:
         """The sentence that says what can happen to the group's services."""
-        *others, last = (entry.finding.service or "" for entry in self.entries)
-        names = f"{', '.join(others)} or {last}" if others else last
+        names = join_names((entry.finding.service or "" for entry in self.entries), "or")
         return describe_entry(self.first, names)
 
 

@@ -15,7 +15,6 @@ from simswarm.scenario.programs.containers import build_simulated_image
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
 from simswarm.swarm.model.defaults import STOP_GRACE
-from simswarm.worlds.sim.machine.images import find_matching_image_name
 
 _JOB_TIME: Duration = 30 * SECOND
 """The time that a queue worker is assumed to need for its longest job."""
@@ -72,9 +71,6 @@ def _build_probe(setup: Setup, profile: Profile, grace: Duration, stop: _SlowSto
     assert setup.baseline is not None
     name = profile.name
     seconds = grace / SECOND
-    image = find_matching_image_name(
-        profile.spec.task.container.image, setup.audit_input.scenario.images
-    )
     weakness = Weakness(
         "stop-timeout",
         f"a deploy kills {name} after {format_seconds(seconds)}, with its work unfinished",
@@ -97,7 +93,7 @@ def _build_probe(setup: Setup, profile: Profile, grace: Duration, stop: _SlowSto
         fix_keys=keys,
         fix_tradeoff=("applying it restarts the tasks", "a deploy waits for a busy task"),
         events=({"update": {"service": name, "force": True}},),
-        images={image: stop.image_settings},
+        images={setup.get_image_key(name): stop.image_settings},
         # With start-first, the old task is stopped only when the new one is ready.
         duration=setup.baseline.services[name].start_time + grace + 10 * SECOND,
     )

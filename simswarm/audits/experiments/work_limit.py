@@ -15,7 +15,7 @@ _SMALL_CLUSTER_NODES = 6
 _STEPS_PER_SERVICE = 10_000
 
 
-def check_work_limit(runner: ScenarioRunner, max_time: Duration | None = None) -> None:
+def check_work_limit(runner: ScenarioRunner, max_time: Duration) -> None:
     """Check that a run may continue.
 
     Args:
@@ -35,7 +35,7 @@ def check_work_limit(runner: ScenarioRunner, max_time: Duration | None = None) -
             f"the simulation reached its limit of {max_steps:,} steps; "
             "try fewer replicas, shorter waits or a longer restart delay"
         )
-    if max_time is not None and max(world.t, runner.length.known_end) > max_time:
+    if max(world.t, runner.length.known_end) > max_time:
         raise WorkLimitExceeded(describe_time_limit(max_time))
 
 

@@ -93,9 +93,6 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
         if (reason := explain_limitation(setup, finding)) is not None:
             result[finding.key] = Proposal(reason, is_limitation=True)
             continue
-        if finding.check == "quorum" and isinstance(finding.experiment, Release):
-            result[finding.key] = Proposal(_ONE_MEMBER_AT_A_TIME)
-            continue
         if (advice := _find_advice(setup, finding)) is not None:
             result[finding.key] = Proposal(advice)
             continue
@@ -139,6 +136,8 @@ def _find_advice(setup: Setup, finding: Finding) -> str | None:
                 or (finding.obstacle and _OBSTACLE_ADVICE[finding.obstacle])
                 or _ADVICE[finding.check]
             )
+        case "quorum", Release():
+            return _ONE_MEMBER_AT_A_TIME
         case "update-stuck", _:
             return advise_on_stuck_update(setup.profiles[finding.service or ""])
     return _ADVICE.get(finding.check)

@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from simswarm.docker.compose.loader import FileKind
-from simswarm.docker.compose.stacks import add_stack_prefix
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.secrets_configs import MissingFile
 from simswarm.scenario.unset_variables import Effect, Keys, UnsetVariable
@@ -92,11 +91,8 @@ def collect_missing_input(stacks: Sequence[LoadedStack]) -> MissingInput:
     variables = []
     for stack in stacks:
         for use in stack.unset_variables:
-            if use.service is None or stack.namespace is None:
-                variables.append(use)
-            else:
-                service = add_stack_prefix(stack.namespace.name, use.service)
-                variables.append(use._replace(service=service))
+            service = None if use.service is None else stack.prefix + use.service
+            variables.append(use._replace(service=service))
     candidates = (Path(stack.document.file).parent / ".env" for stack in stacks)
     return MissingInput(
         variables,

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from simswarm.audits.inputs.audit_input import AuditInput, list_stack_files
+from simswarm.audits.inputs.origin import is_older_format
 from simswarm.docker.compose.stacks import DEFAULT_NETWORK, add_stack_prefix
 from simswarm.scenario.programs import proxies
 from simswarm.scenario.programs.services import Services
@@ -152,7 +153,13 @@ def _write_names(audit_input: AuditInput, names: dict[ObjectName, str]) -> Audit
 
 
 def _copy_stacks_for_names(audit_input: AuditInput) -> dict[str, JsonObject]:
-    return deepcopy(dict(audit_input.with_version(_VERSION_WITH_NAMES).stacks))
+    """Return a copy of the stacks, in a Compose file version that allows names."""
+    stacks = deepcopy(dict(audit_input.stacks))
+    for stack in audit_input.scenario.stack:
+        if is_older_format(stack.config.version, _VERSION_WITH_NAMES):
+            for _, file in list_stack_files({stack.name: stacks[stack.name]}):
+                file["version"] = _VERSION_WITH_NAMES
+    return stacks
 
 
 def _set_names(stacks: Mapping[str, JsonObject], names: Mapping[ObjectName, str]) -> None:
