@@ -161,33 +161,24 @@ def fit(plan: Plan, options: PlanOptions) -> Plan:
     scale = options.max_election_timeout, plan.max_election_timeout
     fitted = [_adapt_fault(fault, others, scale, members) for fault in plan.faults]
     outside = "cut" if plan.outside == "deaf" and not options.stable_leader else plan.outside
-    return _with_election_timeout(
-        Plan(
-            seed=plan.seed,
-            members=members,
-            transport=plan.transport,
-            network=plan.network,
-            fault_phase=plan.fault_phase
-            * options.max_election_timeout
-            // plan.max_election_timeout,
-            clients=plan.clients,
-            think=max(1, plan.think * options.max_election_timeout // plan.max_election_timeout),
-            keys=plan.keys,
-            retry=plan.retry,
-            core=members // 2 + 1 if plan.core else 0,
-            core_first=plan.core_first % members,
-            outside=outside,
-            stable=plan.stable and options.stable_leader,
-            faults=tuple(fault for fault in fitted if fault is not None),
-        ),
-        options.max_election_timeout,
+    return Plan(
+        seed=plan.seed,
+        members=members,
+        tick=ceil(options.max_election_timeout / (2 * ELECTION_TICKS)),
+        election_ticks=ELECTION_TICKS,
+        transport=plan.transport,
+        network=plan.network,
+        fault_phase=plan.fault_phase * options.max_election_timeout // plan.max_election_timeout,
+        clients=plan.clients,
+        think=max(1, plan.think * options.max_election_timeout // plan.max_election_timeout),
+        keys=plan.keys,
+        retry=plan.retry,
+        core=members // 2 + 1 if plan.core else 0,
+        core_first=plan.core_first % members,
+        outside=outside,
+        stable=plan.stable and options.stable_leader,
+        faults=tuple(fault for fault in fitted if fault is not None),
     )
-
-
-def _with_election_timeout(plan: Plan, max_election_timeout: int) -> Plan:
-    """Set a plan's longest election timeout, in milliseconds, rounding up to full ticks."""
-    tick = ceil(max_election_timeout / (2 * ELECTION_TICKS))
-    return replace(plan, tick=tick, election_ticks=ELECTION_TICKS, pre_vote=False)
 
 
 def _adapt_fault(

@@ -276,17 +276,10 @@ class LabInspector(MemberInspector):
 
         If no node reports its Raft state, return the node that has sent the most client responses.
         """
-        best = -1
-        found = ""
-        shown = False
-        for name, host in world.hosts.items():
-            view = _get_last_view(host)
-            shown = shown or view is not None
-            if view is not None and view.leads and view.term > best:
-                best = view.term
-                found = name
-        if shown:
-            return found
+        views = {name: view for name, host in world.hosts.items() if (view := _get_last_view(host))}
+        if views:
+            leaders = (name for name, view in views.items() if view.leads)
+            return max(leaders, key=lambda name: views[name].term, default="")
         responses = {name: _count_responses(host) for name, host in world.hosts.items()}
         most = max(responses.values(), default=0)
         return next((name for name, count in responses.items() if count == most and most), "")
