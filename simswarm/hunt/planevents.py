@@ -23,7 +23,7 @@ from pydantic import BaseModel
 
 from simswarm.files.problems import did_you_mean
 from simswarm.hunt.raft import plan as faults
-from simswarm.hunt.raft.plan import ANY, FAILING_SHARE, LEADER, Fault, Plan
+from simswarm.hunt.raft.plan import ANY, FAILING_SHARE, LEADER, PERCENT, Fault, Plan
 from simswarm.scenario.grammar.durations import Fixed, Uniform
 from simswarm.scenario.grammar.quantities import serialize_bandwidth
 from simswarm.scenario.grammar.targets import Group, Named, Target
@@ -31,8 +31,6 @@ from simswarm.scenario.model import Event, actions
 from simswarm.swarm.base.time import MILLISECOND, format_duration
 from simswarm.swarm.base.values import Value, replace
 
-PERCENT = 10_000
-"""One percent in parts per million, the unit of probabilities and clock drift in scenarios."""
 HUNDRED_PERCENT = 100
 BITS_PER_BYTE = 8
 """A plan's bandwidth is in bytes, a scenario's in bits."""

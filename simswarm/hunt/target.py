@@ -25,7 +25,7 @@ from simswarm.hunt.raft.plan import Plan
 from simswarm.hunt.raft.run import OracleSet, Outcome, play
 from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.raft.states import PROBES
-from simswarm.hunt.shrinker import BUDGET, Limit
+from simswarm.hunt.shrinker import Limit
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.strategies import SPREAD, Strategy
@@ -149,11 +149,9 @@ class ManagersTarget:
             raise NotReproducible(seed)
         return _build_counterexample(finding, finding.plan, outcome, seed)
 
-    def shrink(
-        self, seed: int, on_text: OnText | None = None, budget: int = BUDGET
-    ) -> Counterexample:
-        """Shrink the failing plan of a seed, using at most `budget` runs."""
-        minimal = shrink_finding(self._generate_finding(seed), on_text, seed=seed, budget=budget)
+    def shrink(self, seed: int, on_text: OnText | None = None) -> Counterexample:
+        """Shrink the failing plan of a seed."""
+        minimal = shrink_finding(self._generate_finding(seed), on_text, seed=seed)
         if minimal is None:
             raise NotReproducible(seed)
         return minimal
@@ -164,11 +162,7 @@ class ManagersTarget:
 
 
 def shrink_finding(
-    finding: Finding,
-    on_text: OnText | None = None,
-    *,
-    seed: int | None = None,
-    budget: int = BUDGET,
+    finding: Finding, on_text: OnText | None = None, *, seed: int | None = None
 ) -> Counterexample | None:
     """Minimize a saved Raft test case; return the counterexample, or None if it doesn't fail.
 
@@ -176,7 +170,6 @@ def shrink_finding(
         finding: The plan, and the bug that is planted.
         on_text: Called with every smaller file.
         seed: The seed from which the plan was drawn; by default the plan's own.
-        budget: The maximum number of runs.
     """
 
     def on_best(best: Plan, outcome: Outcome, runs: int) -> None:
@@ -187,7 +180,7 @@ def shrink_finding(
         outcome = play(finding.plan)
         if not outcome.violated:
             return None
-        shrinker = build_plan_shrinker(finding.plan, outcome, budget=budget, on_best=on_best)
+        shrinker = build_plan_shrinker(finding.plan, outcome, on_best=on_best)
         small = shrinker.shrink()
         necessary = shrinker.check_which_items_are_required()
         outcome = play(small)

@@ -29,6 +29,7 @@ from simswarm.hunt.raft.plan import (
     ANY,
     FAILING_SHARE,
     LEADER,
+    PERCENT,
     BadClock,
     BadDisk,
     Burst,
@@ -57,17 +58,14 @@ from simswarm.hunt.raft.replays import MessageReplayer
 from simswarm.swarm.base.effects import Effect, Halt, Input, Written
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND
-from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raftmember.consensus import REMOVED
 from simswarm.worlds.sim.distributions import Uniform
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 from simswarm.worlds.sim.machine.disk import DiskFault
 from simswarm.worlds.sim.network.faults import FaultID, LinkFault
 from simswarm.worlds.sim.network.profiles import perfect
 from simswarm.worlds.sim.world import SimulatedWorld
 
-PERCENT = 10_000
-"""One percent in parts per million."""
 _CUT = LinkFault(loss=100 * PERCENT)
 _SOON = 1
 """A delay of one nanosecond, which schedules an action right after the current step's effects."""
@@ -76,7 +74,7 @@ _DURABLE_EVENTS = {"vote": "voted", "snapshot": "stored"}
 _DIRECTORIES = {"log": ("wal/",), "snapshot": ("snap/",)}
 
 
-class Nemesis:
+class Nemesis(Observer):
     """The fault injector of a Raft fuzzing run: starts and heals each planned fault."""
 
     def __init__(
@@ -431,9 +429,6 @@ class Nemesis:
         if target == LEADER:
             return self._inspector.is_leader(host)
         return target in (ANY, host.name)
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Ignore trace records."""
 
     def on_crash(self, host: Host) -> None:
         """Schedule the restart of a member that crashed while handling an input, or halted."""

@@ -47,7 +47,7 @@ Source: raft-and-faults catalogue of invariants I1 to I19; PAPER figure 3; THESI
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
 from simswarm.check.raft.ballots import VoteTracker
 from simswarm.check.raft.durability import DurableBeforeAcknowledged
@@ -77,7 +77,6 @@ from simswarm.swarm.base.effects import (
     WriteMode,
     Written,
 )
-from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace.consensus import RaftRoleChanged
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raft import Entry, EntryKind, RequestVote, RequestVoteReply, Role, reads
@@ -118,15 +117,11 @@ class Oracles:
     """An observer that checks Raft's safety invariants on every member of a simulated group."""
 
     def __init__(
-        self,
-        clock: Callable[[], Instant],
-        plan: Plan,
-        network_faults: Mapping[int, None],
-        world: SimulatedWorld,
+        self, plan: Plan, network_faults: Mapping[int, None], world: SimulatedWorld
     ) -> None:
         """Set up the checks. `network_faults` is a live view of the active network faults."""
-        self.safety = RaftSafety(clock)
-        self.durability = DurableBeforeAcknowledged(clock)
+        self.safety = RaftSafety(lambda: world.now)
+        self.durability = DurableBeforeAcknowledged(lambda: world.now)
         self.ballots = VoteTracker(violated)
         self.rules = RaftRules(self.safety, self.durability, self.ballots)
         initial_members = range(1, plan.members + 1)

@@ -34,6 +34,8 @@ from simswarm.swarm.raft.config import DRIFT_PERCENT
 Loses = Literal["nothing", "unsynced", "disk"]
 Milliseconds = int
 Percent = int
+PERCENT = 10_000
+"""One percent in parts per million, the unit of probabilities and clock drift in scenarios."""
 
 MAX_MEMBERS = 9
 LEADER = "leader"

@@ -156,8 +156,7 @@ class Recovery:
                 world.run(world.now + _CHECK_INTERVAL // 5)
 
     def _is_member(self, name: str) -> bool:
-        _, config = self.reference.configs[-1]
-        return raft_id(name) in members.member_ids(config)
+        return raft_id(name) in members.member_ids(self.reference.config)
 
     def _help_outpaced_candidate(self) -> bool:
         """Let a candidate with the best log campaign until it has the newest term, if it lags.

@@ -16,7 +16,7 @@ The members are compared with this model in `oracles.py`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
@@ -33,7 +33,7 @@ from simswarm.swarm.raft import Entry, EntryKind
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, Transition, decode_change
 from simswarm.swarm.raft.messages import Membership
 from simswarm.swarm.raft.sessions import Session, SessionSnapshot
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 from simswarm.worlds.sim.world import SimulatedWorld
 
 EntryEffect = tuple[str, str | None, object]
@@ -182,7 +182,7 @@ def _apply_change(membership: Membership, change: ConfChange) -> Membership | No
     )
 
 
-class MembershipTracker:
+class MembershipTracker(Observer):
     """An observer that tracks the committed membership in black-box runs, without checking it."""
 
     def __init__(self, plan: Plan, world: SimulatedWorld) -> None:
@@ -191,9 +191,6 @@ class MembershipTracker:
         self._world = world
         self._work_limit = StepAndEventLimit(plan, world, Checks("no endless loop"))
         self.counters: dict[str, int] = {"elections": 0, "commits": 0}
-
-    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Ignore a member's startup."""
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Apply the member's newly applied entries to the reference model."""
@@ -211,6 +208,3 @@ class MembershipTracker:
         """Increment the election counter if the trace record reports a new leader."""
         if isinstance(record, RaftRoleChanged) and record.role == "leader":
             self.counters["elections"] += 1
-
-    def on_crash(self, host: Host) -> None:
-        """Ignore a member's crash."""

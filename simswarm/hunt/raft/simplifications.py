@@ -132,8 +132,8 @@ def _reduce_member_count(plan: Plan, members: int) -> Plan:
     """
     smaller = replace(plan, members=members, core=0, core_first=0)  # all are healed in the end
     gone = [name for name in plan.names if name not in smaller.names]
-    kept = [fault for fault in plan.faults if not any(name in gone for name in targets(fault))]
-    return replace(smaller, faults=tuple(kept)) if len(kept) == len(plan.faults) else plan
+    is_targeted = any(name in gone for fault in plan.faults for name in targets(fault))
+    return plan if is_targeted else smaller
 
 
 def _generate_simpler_faults(fault: Fault) -> Iterator[Fault]:

@@ -7,9 +7,8 @@ from collections.abc import Callable, Mapping
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.violations import Checks, InvariantViolated
 from simswarm.swarm.base.effects import Effect, Input
-from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raft import Raft
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 
 InvariantFunction = Callable[[dict[str, Raft]], object]
 """A function that gets the running members by name, and asserts something about them."""
@@ -23,7 +22,7 @@ class InvariantError(Exception):
         self.error = error
 
 
-class UserInvariant:
+class UserInvariant(Observer):
     """An observer that calls a user's function with the running members after every step."""
 
     def __init__(self, function: InvariantFunction, hosts: Mapping[str, Host]) -> None:
@@ -54,12 +53,3 @@ class UserInvariant:
             raise InvariantError(error) from None
         # A predicate such as `lambda members: all(…)` must not pass unnoticed.
         self.checks.require(self._name, result is not False, "it returned False")
-
-    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Ignore a boot; the function sees the member after the next step."""
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Ignore trace records."""
-
-    def on_crash(self, host: Host) -> None:
-        """Ignore a crash; the member is absent after the next step."""
