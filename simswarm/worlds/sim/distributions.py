@@ -78,14 +78,7 @@ class Quantiles(Value, frozen=True, tag="quantiles"):
     p99: Duration
 
 
-class Exponential(Value, frozen=True, tag="exponential"):
-    """A shifted exponential distribution of durations: `minimum` plus a random part."""
-
-    mean: Duration
-    minimum: Duration = 0
-
-
-Distribution = Fixed | Uniform | Quantiles | Exponential
+Distribution = Fixed | Uniform | Quantiles
 
 
 def format_distribution(distribution: Distribution) -> str:
@@ -97,8 +90,6 @@ def format_distribution(distribution: Distribution) -> str:
             return f"{format_duration(low)}..{format_duration(high)}"
         case Quantiles(p50, p99):
             return f"p50 {format_duration(p50)}, p99 {format_duration(p99)}"
-        case Exponential(mean, minimum):
-            return f"{format_duration(minimum)} and {format_duration(mean)} more on average"
 
 
 class Sampler(Protocol):
@@ -160,10 +151,6 @@ def sampler(distribution: Distribution) -> Sampler:
         case Quantiles(p50, p99):
             assert 0 < p50 <= p99, "the quantiles must satisfy 0 < p50 <= p99"
             return TableSampler(_build_log_normal_table(p50, p99))
-        case Exponential(mean, minimum):
-            assert mean > 0, "the mean must be positive"
-            assert minimum >= 0, "the minimum duration must not be negative"
-            return TableSampler(_build_exponential_table(mean, minimum))
 
 
 def _build_log_normal_table(p50: Duration, p99: Duration) -> tuple[Duration, ...]:
@@ -174,16 +161,6 @@ def _build_log_normal_table(p50: Duration, p99: Duration) -> tuple[Duration, ...
     for score in scores:
         exponent = _DECIMAL.divide(_DECIMAL.multiply(growth, Decimal(score)), Decimal(_NORMAL_P99))
         points.append(int(_DECIMAL.multiply(Decimal(p50), _DECIMAL.exp(exponent))))
-    return tuple(points)
-
-
-def _build_exponential_table(mean: Duration, minimum: Duration) -> tuple[Duration, ...]:
-    """Return the quantile table x(q) = minimum − mean · ln(1 − q)."""
-    points = []
-    for cell in range(_CELLS + 1):
-        # The last point is the 99.95 % quantile, as for the normal distribution.
-        rest = Decimal(_CELLS - cell) / _CELLS if cell < _CELLS else Decimal("0.0005")
-        points.append(minimum - int(_DECIMAL.multiply(Decimal(mean), _DECIMAL.ln(rest))))
     return tuple(points)
 
 

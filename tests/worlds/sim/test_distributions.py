@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from statistics import NormalDist, mean, median, quantiles
+from statistics import NormalDist, median, quantiles
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND
+from simswarm.swarm.base.time import MICROSECOND, SECOND
 from simswarm.worlds.sim import distributions
 from simswarm.worlds.sim.distributions import (
     U32,
     Draws,
-    Exponential,
     Fixed,
     Quantiles,
     Uniform,
@@ -27,7 +26,6 @@ all_distributions = st.one_of(
     st.builds(Fixed, st.integers(0, SECOND)),
     st.builds(lambda low, more: Uniform(low, low + more), spans, spans),
     st.builds(lambda p50, factor: Quantiles(p50, p50 * factor), spans, st.integers(1, 50)),
-    st.builds(Exponential, spans, spans),
 )
 
 
@@ -72,12 +70,6 @@ def test_quantiles_follow_a_log_normal_curve():
         assert source.at(int(share * U32)) == pytest.approx(1000 * 10**score, rel=0.01)
 
 
-def test_an_exponential_has_its_mean():
-    sample = drawn(Exponential(10 * MILLISECOND, minimum=1 * MILLISECOND), 100_000)
-    assert mean(sample) == pytest.approx(11 * MILLISECOND, rel=0.02)
-    assert sample[0] >= 1 * MILLISECOND
-
-
 def test_the_normal_table_is_the_normal_distribution():
     table = distributions._NORMAL
     for position, score in enumerate(table[:-1]):
@@ -86,11 +78,10 @@ def test_the_normal_table_is_the_normal_distribution():
 
 def test_tables_and_draws_are_pinned():
     """Another value here means other runs for the same seed: raise the model version."""
-    quantile, exponential = sampler(Quantiles(250_000, 1_000_000)), sampler(Exponential(1_000_000))
+    quantile = sampler(Quantiles(250_000, 1_000_000))
     assert [quantile.at(n * U32 // 8) for n in range(8)] == [
         35184, 125958, 167255, 206764, 250000, 302276, 373678, 496193,
     ]  # fmt: skip
-    assert [exponential.at(n * U32 // 4) for n in range(4)] == [0, 287682, 693147, 1386294]
     draws = Draws(Entropy(7, "/network/m1>w1"))
     assert [draws.next() for _ in range(3)] == [2467269186, 2478794574, 4180953499]
 
@@ -108,9 +99,7 @@ def test_a_deviation_never_goes_below_zero():
     assert build_uniform_distribution(5, 8) == Uniform(0, 13)
 
 
-@pytest.mark.parametrize(
-    "wrong", [Uniform(3, 2), Fixed(-1), Quantiles(10, 9), Quantiles(0, 5), Exponential(0)]
-)
+@pytest.mark.parametrize("wrong", [Uniform(3, 2), Fixed(-1), Quantiles(10, 9), Quantiles(0, 5)])
 def test_impossible_distributions_are_refused(wrong):
     with pytest.raises(AssertionError):
         sampler(wrong)

@@ -16,13 +16,13 @@ from collections.abc import Callable
 
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND
 from simswarm.swarm.base.values import Value, replace
-from simswarm.worlds.sim.distributions import Distribution, Fixed, Quantiles, Uniform
+from simswarm.worlds.sim.distributions import Distribution, Fixed, Quantiles
 
 
 class LinkProfile(Value, frozen=True):
     """One direction of a link. Probabilities are in parts per million."""
 
-    latency: Fixed | Uniform | Quantiles
+    latency: Distribution
     loss: int = 0
     duplicate: int = 0
     """The probability that a datagram is duplicated. Streams are unaffected."""
