@@ -118,7 +118,7 @@ class SimulatedCAs:
     def _deliver_response(self, response: _Response) -> None:
         host, boot, posted = response
         if host.boot_number == boot:  # Otherwise the node has rebooted since its request.
-            host.on_post_response(posted)
+            host.deliver_input(posted)
 
     def _build_response(self, host: Host, ca: SimulatedCA, post: Post) -> Posted:
         now = host.wall(self._env.now)

@@ -24,13 +24,11 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from typing import Any, TypeVar
 
-from simpy import Environment, Event, Interrupt, Process
+from simpy import Environment, Event
 from simpy.core import EmptySchedule, Infinity, StopSimulation
 from simpy.events import NORMAL, URGENT, EventPriority
 
 from simswarm.swarm.base.time import Duration, Instant
-
-__all__ = ["EmptySchedule", "Event", "Interrupt", "Process", "SimEnvironment"]
 
 Argument = TypeVar("Argument")
 _Entry = tuple[int, int, int, Callable[[Any], object], Any]

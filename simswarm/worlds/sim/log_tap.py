@@ -13,13 +13,12 @@ from dataclasses import dataclass, field
 from simswarm.swarm.base.effects import Effect, Input
 from simswarm.swarm.base.errors import StorageCorrupt
 from simswarm.swarm.base.trace.consensus import RaftLogChanged
-from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.raft import EntryKind
 from simswarm.swarm.raft.membership import decode_change
 from simswarm.swarm.raftmember.consensus import ROLE_NAMES, Consensus
 from simswarm.swarm.raftmember.group import decode_members
 from simswarm.swarm.wire.summaries import summarize_change, summarize_membership
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 from simswarm.worlds.sim.recorder import Recorder
 
 
@@ -54,7 +53,7 @@ class _RecordedLog:
                 yield f"{entry.index}={summarize_change(change, self.get_name)}"
 
 
-class LogTap:
+class LogTap(Observer):
     """Observes the logs of all Raft members of a world."""
 
     def __init__(self, recorder: Recorder) -> None:
@@ -69,9 +68,6 @@ class LogTap:
 
     def on_crash(self, host: Host) -> None:
         self._logs.pop(host.name, None)
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Ignore records."""
 
     def _record_changes(self, host: Host, cause: str) -> None:
         member = host.consensus

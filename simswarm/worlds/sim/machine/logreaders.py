@@ -18,12 +18,9 @@ from simswarm.swarm.base.engine import (
     LogLine,
     ReadLog,
 )
-from simswarm.swarm.base.time import MILLISECOND, Duration
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import Container, EngineSink
-
-READ_TIME: Duration = 20 * MILLISECOND
-"""The time to read a log; the same as for any other engine lookup."""
+from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME
 
 
 class _LogReader:
@@ -50,7 +47,7 @@ class LogReaders:
 
     def begin(self, id: int, command: ReadLog) -> None:
         self._open[id] = _LogReader(command)
-        self._env.call_in(READ_TIME, self._read_existing_lines, id)
+        self._env.call_in(LOOKUP_TIME, self._read_existing_lines, id)
 
     def cancel(self, id: int) -> None:
         self._open.pop(id, None)

@@ -25,7 +25,7 @@ from simswarm.worlds.sim.machine.images import Missing
 from simswarm.worlds.sim.machine.registry import Image, Registry
 
 LOOKUP_TIME: Duration = 20 * MILLISECOND
-"""Time to look up an image or to list the containers."""
+"""Time to look up an image or a plugin, to list the containers, or to read a log."""
 _ID = re.compile(r"sha256:[0-9a-f]{64}")
 
 

@@ -27,9 +27,7 @@ from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace.nodes import VolumeOperation
 from simswarm.swarm.base.values import Value
 from simswarm.worlds.sim.distributions import Distribution, Draws, Fixed, sampler
-
-LOOKUP_TIME: Duration = 20 * MILLISECOND
-"""Time to find out that a plugin doesn't exist; the same as for any look-up."""
+from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME
 
 
 class VolumePlugin(Value, frozen=True):

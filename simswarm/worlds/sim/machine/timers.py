@@ -24,7 +24,6 @@ from collections.abc import Callable
 
 from simswarm.swarm.base.effects import TimerFired, TimerKey
 from simswarm.swarm.base.time import Duration, Instant
-from simswarm.worlds.sim.distributions import Draws, Sampler
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.clock import Clock
 
@@ -71,7 +70,7 @@ class Timer:
         if due > at:
             self._late = False
             self.arm(due)
-        elif timers.lateness is not None and not self._late:
+        elif timers.draw_lateness is not None and not self._late:
             self._late = True
             self.arm(at + timers.draw_lateness())
         else:
@@ -90,20 +89,8 @@ class Timers:
         self.clock = clock
         self.on_fired = on_fired
         self._timers: dict[TimerKey, Timer] = {}
-        self.lateness: Sampler | None = None
-        """Distribution of the delay with which timers fire; None: on time."""
-        self._draws: Draws | None = None
-
-    def delay_timers(self, lateness: Sampler | None, draws: Draws) -> None:
-        """Delay timers by a random duration from now on. Pass None to remove the delay."""
-        self.lateness = lateness
-        self._draws = draws
-
-    def draw_lateness(self) -> Duration:
-        """Draw the injected delay for the next timer."""
-        assert self.lateness is not None, "no timer delay is configured"
-        assert self._draws is not None, "delay_timers must be called first"
-        return self._draws.duration(self.lateness)
+        self.draw_lateness: Callable[[], Duration] | None = None
+        """Draws the injected delay with which a timer fires; None: on time."""
 
     def set(self, key: TimerKey, at: Instant) -> None:
         """Fire `key` when the monotonic clock shows `at`; replaces an earlier deadline."""

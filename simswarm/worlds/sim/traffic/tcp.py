@@ -172,8 +172,7 @@ class Path:
 
     def compute_transmission_time(self, size: int) -> Duration:
         """Return the time to transmit `size` bytes of a response at the link's bandwidth."""
-        bandwidth = self._back.bandwidth
-        return size * SECOND // bandwidth if bandwidth else 0
+        return self._back.compute_transmission_time(size)
 
     def rate(self, window: int, segment: int, round_trip: Duration) -> int:
         """Return the bytes per second of a transfer.
