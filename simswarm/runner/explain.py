@@ -23,8 +23,6 @@ from simswarm.swarm.base.trace.nodes import TaskAwaitsVolumes
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.manager.scheduler.explain import Decision
 from simswarm.swarm.model.objects import Task, TaskState
-from simswarm.swarm.node.node import Node
-from simswarm.worlds.sim.world import as_simulated
 
 AFTERMATH: Duration = 30 * SECOND
 """The time after a request within which gossip usually repairs a stale routing table."""
@@ -153,8 +151,8 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> Sequence[Tra
 def _compute_scheduling_decision(runner: ScenarioRunner, id: str) -> Decision | None:
     """Return the leader's scheduling decision for a pending task, or None if there is none."""
     # A deposed leader behind a partition still considers itself the leader, so the term decides.
-    host = as_simulated(runner.world).hosts.get(runner.state.truth.leader)
-    leader = host.node.manager if host is not None and isinstance(host.node, Node) else None
+    node = runner.state.find_simulated_node(runner.state.truth.leader)
+    leader = None if node is None else node.manager
     if leader is None or not leader.is_leader:
         return None
     task = leader.store.get(Task, id)

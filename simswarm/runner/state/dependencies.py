@@ -172,11 +172,7 @@ def _is_out_of_space(view: ClusterView, service: str) -> bool:
     """Return True if every serving container of a service needs to write to a full disk."""
     if not view.truth.full_disks:
         return False
-    serving = [
-        container
-        for container in view.truth.containers.values()
-        if container.service == service and container.healthy and container.listening
-    ]
+    serving = view.truth.list_responsive_containers(service)
     return bool(serving) and all(
         container.node in view.truth.full_disks
         and view.writes_to_local_disk(service, container.task)
@@ -227,9 +223,4 @@ def _resolve_callees(view: ClusterView, caller: str, call: Call) -> list[str]:
 
 
 def _find_serving_nodes(view: ClusterView, service: str) -> set[str]:
-    containers = view.truth.containers.values()
-    return {
-        container.node
-        for container in containers
-        if container.service == service and container.healthy and container.listening
-    }
+    return {container.node for container in view.truth.list_responsive_containers(service)}

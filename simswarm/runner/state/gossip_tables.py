@@ -124,8 +124,7 @@ def _compute_expected_facts(view: ClusterView, networks: Collection[str]) -> Ite
             if attachment.network_id in networks and not view.truth.is_unavailable(node.name):
                 yield build_peer_fact(attachment, node.name)
     for container in view.truth.containers.values():
-        service = view.committed.services_by_name.get(container.service)
-        task = None if service is None else service.tasks.get(container.task)
+        task = view.committed.find_task(container.service, container.task)
         if task is None or not container.healthy:
             continue
         for attachment in task.networks:

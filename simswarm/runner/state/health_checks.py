@@ -84,8 +84,7 @@ class HealthCheckUse:
                     self._stop_watching(key, record.t_ns)
 
     def _on_start(self, record: ContainerChanged) -> None:
-        service = self._committed.services_by_name.get(record.service)
-        task = None if service is None else service.tasks.get(record.task)
+        task = self._committed.find_task(record.service, record.task)
         health = None if task is None else task.spec.container.health
         if task is None or health is None or health.is_off or not health.test:
             return

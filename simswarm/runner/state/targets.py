@@ -122,11 +122,6 @@ def find_unknown_names(view: ClusterView, targets: Iterable[Target]) -> list[str
     ]
 
 
-def find_named_nodes(event: Event) -> Iterator[str]:
-    """Yield the names of nodes, racks and switches in the targets and groups of an event."""
-    return (target.name for target in find_selectors(event) if isinstance(target, Named))
-
-
 def find_selectors(event: Event) -> Iterator[Target]:
     """Yield an event's targets that select nodes by a name, a label, a service or leadership."""
     return walk_targets(tuple(dict(event.action).values()))

@@ -20,7 +20,7 @@ from simswarm.scenario.programs.polling import Polling
 from simswarm.scenario.programs.traefik.backends import find_only_port
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.networks import DEFAULT_MTU, Attachment
-from simswarm.swarm.model.objects import Task, TaskState
+from simswarm.swarm.model.objects import TaskState
 from simswarm.worlds.sim.traffic.applications import Application, Call
 from simswarm.worlds.sim.traffic.routing import PublishedPort
 
@@ -76,12 +76,12 @@ class ServiceDirectory:
 
     def attachments(self, service: str, task: str) -> Sequence[Attachment]:
         """Return the network attachments of the task with the given id."""
-        found = self._get_task(service, task)
+        found = self._view.committed.find_task(service, task)
         return () if found is None else found.networks
 
     def find_target_port(self, service: str, task: str, published: PublishedPort) -> int | None:
         """Return the port of a task's container to which a published port leads, if any."""
-        found = self._get_task(service, task)
+        found = self._view.committed.find_task(service, task)
         for port in () if found is None or found.endpoint is None else found.endpoint.ports:
             is_match = (port.mode, port.published or port.target) == (
                 published.mode,
@@ -102,12 +102,8 @@ class ServiceDirectory:
 
     def is_stopping(self, service: str, task: str) -> bool:
         """Return True if a task is unknown, or its desired state is past `running`."""
-        found = self._get_task(service, task)
+        found = self._view.committed.find_task(service, task)
         return found is None or found.desired_state > TaskState.RUNNING
-
-    def _get_task(self, service: str, id: str) -> Task | None:
-        facts = self._view.committed.services_by_name.get(service)
-        return None if facts is None else facts.tasks.get(id)
 
     def select_services(self, name: str) -> Sequence[str]:
         """Return the services that match a selector; a plain service name matches itself."""
