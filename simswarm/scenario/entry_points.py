@@ -30,9 +30,7 @@ def list_entry_flows(services: Services) -> Iterator[dict[str, Any]]:
 def has_proxy_labels(service: KnownService) -> bool:
     """Return True if a service is configured for a reverse proxy, which may be in another stack."""
     container = service.spec.task.container
-    labels = {
-        key.lower(): value.lower() for key, value in (*container.labels, *service.spec.labels)
-    }
+    labels = proxies.get_lowercase_labels(service.spec)
     has_host = any(variable.startswith("VIRTUAL_HOST=") for variable in container.env)
     is_labelled = any(key.startswith(("traefik.", "caddy")) for key in labels)
     return (is_labelled or has_host) and labels.get("traefik.enable") != "false"

@@ -167,6 +167,16 @@ TimeRangeField = Annotated[
 """The field type for a time range."""
 
 
+def _parse_keyword(value: object, words: tuple[str, ...], hint: str) -> str | None:
+    """Parse one of the keywords; return None if the value is not a word at all."""
+    if not isinstance(value, str) or not value.strip().isalpha():
+        return None
+    if value.strip() not in words:
+        message = f"{describe_value(value)} is neither a duration nor a valid keyword"
+        raise invalid("E104", message, hint)
+    return value.strip()
+
+
 class DistributionOrKeyword(CustomSyntax):
     """Annotation for a field that accepts a distribution of durations or a special keyword."""
 
@@ -177,14 +187,8 @@ class DistributionOrKeyword(CustomSyntax):
         super().__init__(self._parse_duration_or_keyword, serialize_distribution, schema)
 
     def _parse_duration_or_keyword(self, value: object) -> Distribution | str:
-        if isinstance(value, str) and value.strip().isalpha():
-            if value.strip() == self._word:
-                return self._word
-            hint = f"'{self._word}' means: {self._meaning}"
-            raise invalid(
-                "E104", f"{describe_value(value)} is neither a duration nor a valid keyword", hint
-            )
-        return parse_distribution(value)
+        hint = f"'{self._word}' means: {self._meaning}"
+        return _parse_keyword(value, (self._word,), hint) or parse_distribution(value)
 
 
 class DurationOrKeyword(CustomSyntax):
@@ -201,12 +205,8 @@ class DurationOrKeyword(CustomSyntax):
 
     def _parse_duration_or_keyword(self, value: object) -> Duration | str:
         hint = f"write {', '.join(self._words)} or a duration such as 15s"
-        if isinstance(value, str) and value.strip().isalpha():
-            if value.strip() in self._words:
-                return value.strip()
-            raise invalid(
-                "E104", f"{describe_value(value)} is neither a duration nor a valid keyword", hint
-            )
+        if word := _parse_keyword(value, self._words, hint):
+            return word
         if (span := parse_duration_value(value)) >= self._shortest:
             return span
         minimum = format_duration(self._shortest)

@@ -27,14 +27,13 @@ Files are loaded and validated by `scenario.loading.load`.
 from simswarm.scenario.model.cluster import Cluster, Link, Machine
 from simswarm.scenario.model.event import Event
 from simswarm.scenario.model.expect import Expectation
-from simswarm.scenario.model.images import Exit, ImageBehaviour
+from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.scenario import Nemesis, Scenario
 from simswarm.scenario.model.traffic import Flow
 
 __all__ = [
     "Cluster",
     "Event",
-    "Exit",
     "Expectation",
     "Flow",
     "ImageBehaviour",

@@ -51,7 +51,7 @@ def find_routing_label(proxy: KnownService, service: KnownService) -> str:
     if proxy is service:
         return ""
     for spec in service.versions:
-        labels = _get_lowercase_labels(spec)
+        labels = get_lowercase_labels(spec)
         keys = [key for key in labels if key.startswith(("traefik.", "caddy"))]
         match detect_proxy_program(proxy) if keys else "":
             case "traefik":
@@ -70,7 +70,8 @@ def find_routing_label(proxy: KnownService, service: KnownService) -> str:
     return ""
 
 
-def _get_lowercase_labels(spec: ServiceSpec) -> dict[str, str]:
+def get_lowercase_labels(spec: ServiceSpec) -> dict[str, str]:
+    """Return the labels of a service and of its containers, in lower case."""
     both = (*spec.task.container.labels, *spec.labels)
     return {key.lower(): value.lower() for key, value in both}
 

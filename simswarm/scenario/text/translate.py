@@ -12,6 +12,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from functools import reduce
 from typing import Any, get_args, get_origin
 
 from pydantic import BaseModel, RootModel, ValidationError
@@ -115,9 +116,7 @@ class Translator:
         for verb, value in event.items():
             if name not in list_valid_keys(self._model, (*parent, verb)):
                 continue
-            annotation: Any = self._model
-            for part in (*parent, verb):
-                annotation = _get_child_annotation(annotation, part)
+            annotation = reduce(_get_child_annotation, (*parent, verb), self._model)
             shorts = [option.short for option in get_args(annotation) if hasattr(option, "short")]
             first = "..."
             if shorts and shorts[0] != name and isinstance(value, str):
@@ -162,10 +161,7 @@ def _looks_like_comma_split_value(name: str) -> bool:
 
 def list_valid_keys(model: type[BaseModel], loc: tuple[int | str, ...]) -> list[str]:
     """Return the valid keys at the path `loc`; empty if no model describes that path."""
-    annotation: Any = model
-    for part in loc:
-        annotation = _get_child_annotation(annotation, part)
-    return list(_get_model_fields(annotation))
+    return list(_get_model_fields(reduce(_get_child_annotation, loc, model)))
 
 
 def _get_child_annotation(annotation: Any, part: int | str) -> Any:
