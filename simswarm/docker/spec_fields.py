@@ -52,3 +52,8 @@ def edit_field(item: Any, path: str, edit: Callable[[Any, Any], Any], argument: 
     else:
         new = edit(old, argument)
     return replace(item, **{name: new})
+
+
+def set_field(item: Any, path: str, value: Any) -> Any:
+    """Return a copy of `item` in which the field at a dotted `path` is `value`."""
+    return edit_field(item, path, lambda old, new: new, value)

@@ -54,6 +54,8 @@ _RATIONAL = re.compile(
 _PROTOCOLS: Mapping[str, PortProtocol] = {name: name for name in get_args(PortProtocol)}
 _MODES: Mapping[str, PortMode] = {name: name for name in get_args(PortMode)}
 MOUNT_KINDS = ("bind", "volume", "tmpfs", "npipe")
+PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
+"""The propagation modes of a bind mount, beginning with the default."""
 _MOUNT_OPTIONS = ("bind", "volume", "tmpfs")
 
 

@@ -16,7 +16,7 @@ from enum import IntEnum
 from functools import lru_cache
 from typing import Any
 
-from simswarm.docker.units import format_api_timestamp, format_pretty_time
+from simswarm.docker.units import format_api_timestamp, format_go_time
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import Labels
 from simswarm.swarm.model.defaults import ELECTION_TICKS, HEARTBEAT_TICKS
@@ -34,6 +34,7 @@ from simswarm.swarm.model.objects import (
 from simswarm.swarm.model.specs import (
     ClusterSpec,
     GenericResource,
+    Resources,
 )
 from simswarm.swarm.model.volumes import AccessMode, PublishState, Sharing, Topology, VolumeSpec
 from simswarm.swarm.pki.certificates import find_issuer
@@ -160,15 +161,10 @@ def node_to_json(
 @lru_cache(maxsize=4096)
 def _node_description_to_json(description: NodeDescription) -> JsonObject:
     """Convert a node's description. The result is shared, so callers must not change it."""
-    resources = description.resources
     return {
         **omit_empty(Hostname=description.hostname),
         "Platform": {"Architecture": description.architecture, "OS": description.os},
-        "Resources": omit_empty(
-            NanoCPUs=resources.nano_cpus,
-            MemoryBytes=resources.memory_bytes,
-            GenericResources=[generic_resource_to_json(resource) for resource in resources.generic],
-        ),
+        "Resources": resources_to_json(description.resources),
         "Engine": omit_empty(
             EngineVersion=description.engine_version,
             Labels=labels_to_dict(description.engine_labels),
@@ -228,6 +224,15 @@ def secret_or_config_to_json(item: SecretOrConfig) -> JsonObject:
     return result
 
 
+def resources_to_json(amount: Resources) -> JsonObject:
+    """Convert the resources of a node or a task to API JSON."""
+    return omit_empty(
+        NanoCPUs=amount.nano_cpus,
+        MemoryBytes=amount.memory_bytes,
+        GenericResources=[generic_resource_to_json(resource) for resource in amount.generic],
+    )
+
+
 def generic_resource_to_json(resource: GenericResource) -> JsonObject:
     """Convert a discrete or named generic resource to API JSON."""
     if resource.value:
@@ -261,9 +266,6 @@ def volume_to_json(volume: Volume) -> JsonObject:
     published = [
         {"NodeID": status.node_id, "State": _STATES[status.state]} for status in volume.publications
     ]
-    created = (
-        format_pretty_time(format_api_timestamp(volume.meta.created_at)).removesuffix("utc") + "UTC"
-    )
     return {
         "ClusterVolume": {
             **metadata_to_json(volume.id, volume.meta),
@@ -271,7 +273,7 @@ def volume_to_json(volume: Volume) -> JsonObject:
             **omit_empty(PublishStatus=published),
             **info_field,
         },
-        "CreatedAt": created,
+        "CreatedAt": format_go_time(format_api_timestamp(volume.meta.created_at)),
         "Driver": driver.name,
         "Labels": labels_to_dict(spec.labels) or None,
         "Mountpoint": "",

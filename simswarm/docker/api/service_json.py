@@ -17,6 +17,7 @@ from simswarm.docker.api.object_json import (
     labels_to_dict,
     metadata_to_json,
     omit_empty,
+    resources_to_json,
 )
 from simswarm.docker.api.privileges import privileges_to_json
 from simswarm.docker.spec_fields import with_default_settings
@@ -46,7 +47,6 @@ from simswarm.swarm.model.specs import (
     Port,
     Replicated,
     ReplicatedJob,
-    Resources,
     RestartPolicy,
     ServiceMode,
     ServiceSpec,
@@ -135,10 +135,10 @@ def task_spec_to_json(task: TaskSpec) -> JsonObject:
         "ContainerSpec": _container_to_json(task.container),
         "Resources": {
             "Limits": {
-                **_resources_to_json(task.limits),
+                **resources_to_json(task.limits),
                 **omit_empty(Pids=task.container.options.pids),
             },
-            "Reservations": _resources_to_json(task.reservations),
+            "Reservations": resources_to_json(task.reservations),
         },
     }
     settings = task.container.options
@@ -277,14 +277,6 @@ def health_check_to_json(check: HealthCheck) -> JsonObject:
     )
 
 
-def _resources_to_json(amount: Resources) -> JsonObject:
-    return omit_empty(
-        NanoCPUs=amount.nano_cpus,
-        MemoryBytes=amount.memory_bytes,
-        GenericResources=[generic_resource_to_json(resource) for resource in amount.generic],
-    )
-
-
 def _restart_policy_to_json(policy: RestartPolicy) -> JsonObject:
     return {
         "Condition": dashed_enum_name(policy.condition),
@@ -358,18 +350,10 @@ def port_to_json(port: Port) -> JsonObject:
 
 
 def _update_status_to_json(status: UpdateStatus) -> JsonObject:
+    times = {"StartedAt": status.started_at, "CompletedAt": status.completed_at}
     return {
         "State": enum_name(status.state),
-        **(
-            {}
-            if status.started_at is None
-            else {"StartedAt": format_api_timestamp(status.started_at)}
-        ),
-        **(
-            {}
-            if status.completed_at is None
-            else {"CompletedAt": format_api_timestamp(status.completed_at)}
-        ),
+        **{key: format_api_timestamp(at) for key, at in times.items() if at is not None},
         "Message": status.message,
     }
 

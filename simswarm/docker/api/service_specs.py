@@ -19,7 +19,7 @@ from simswarm.docker.api.object_json import dashed_enum_name, omit_empty
 from simswarm.docker.api.privileges import read_security_options
 from simswarm.docker.api.versions import SERVICE_SPEC, Api, drop_fields_not_in_version
 from simswarm.docker.errors import format_rpc_error
-from simswarm.docker.values import MAX_REPLICAS
+from simswarm.docker.values import MAX_REPLICAS, PROPAGATIONS
 from simswarm.swarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import labels
@@ -32,7 +32,6 @@ from simswarm.swarm.model.volumes import CLUSTER
 
 Member = TypeVar("Member", bound=IntEnum)
 _MOUNT_KINDS = ("bind", "volume", "tmpfs", "npipe", CLUSTER)
-_PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
 
 
 def convert_service_spec(body: JsonObject) -> specs.ServiceSpec:
@@ -253,7 +252,7 @@ def _read_mount(body: JsonObject) -> specs.Mount:
         del body["BindOptions"]
     if "BindOptions" in body:
         _read_choice(
-            body["BindOptions"], "Propagation", _PROPAGATIONS, 'invalid MountPropagation: "{}"'
+            body["BindOptions"], "Propagation", PROPAGATIONS, 'invalid MountPropagation: "{}"'
         )
     bind, volume, tmpfs = (body.get(f"{key}Options", {}) for key in ("Bind", "Volume", "Tmpfs"))
     driver = volume.get("DriverConfig", {})

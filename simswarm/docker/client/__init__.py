@@ -7,7 +7,7 @@ other callers), `new_services` and `spec_changes` (building and updating specs),
 deployment), `objects` (`ls`, `inspect` and `rm` for any object type), `formatters/` (output).
 """
 
-from simswarm.docker.client.command import Command, CommandContext, FollowableCommand
+from simswarm.docker.client.command import Command, FollowableCommand
 from simswarm.docker.client.commands import CommandLine, parse
 from simswarm.docker.client.script import Conversation, Done
 from simswarm.docker.client.spec_changes import ListChange, NodeChange, ServiceChange
@@ -15,7 +15,6 @@ from simswarm.docker.flags import UsageError
 
 __all__ = [
     "Command",
-    "CommandContext",
     "CommandLine",
     "Conversation",
     "Done",

@@ -311,14 +311,8 @@ def _deploy_service(
     is_attached = isinstance(spec, ServiceSpec) and spec.task.networks
     known = (yield from list_networks()) if is_attached else ()
     namesakes = (yield from send_request(ListServices(names=(name,)), ServiceList)).services
-    existing = next(
-        (
-            service
-            for service in namesakes
-            if service.spec.name in _get_stack_object_ids(namesakes, stack)
-        ),
-        None,
-    )
+    in_stack = _get_stack_object_ids(namesakes, stack)
+    existing = next((service for service in namesakes if service.spec.name in in_stack), None)
     send = _create_or_update_service(spec, existing, resolve, known, local)
     return (yield from _run_deploy_step("service", name, send, existing))
 

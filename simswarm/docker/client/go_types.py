@@ -10,10 +10,10 @@ Source: Go's fmt. The structs are in `api/go_structs.py`.
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
-from simswarm.docker.api.go_structs import MAP, STRUCTS, Field, iter_struct_fields
+from simswarm.docker.api.go_structs import MAP, STRUCTS, iter_struct_fields
 from simswarm.docker.units import format_go_duration, format_go_time
 from simswarm.swarm.base.gotemplate import NilPointer, Struct, Typed, format_go_value
 
@@ -64,21 +64,19 @@ def decode_go_value(type: str, data: Any, client: int) -> Typed:
 def _decode_pointer(type: str, data: Any, client: int) -> Typed:
     target = type[1:]
     if data is None:
-        fields = iter_struct_fields(target, client) if target in STRUCTS else ()
-        return Typed(
-            type, NilPointer(_list_field_names(fields, client)), "<nil>", None, is_true=False
-        )
+        names = _list_field_names(target, client) if target in STRUCTS else frozenset[str]()
+        return Typed(type, NilPointer(names), "<nil>", None, is_true=False)
     pointee = decode_go_value(target, data, client)
     return Typed(type, pointee.value, pointee.text, pointee.json, is_true=True)
 
 
-def _list_field_names(fields: Iterator[Field] | tuple[()], client: int) -> frozenset[str]:
+def _list_field_names(struct: str, client: int) -> frozenset[str]:
     """Return the field names of a Go struct, including the fields of embedded structs."""
     names: set[str] = set()
-    for field in fields:
+    for field in iter_struct_fields(struct, client):
         names.add(field.name)
         if not field.key:
-            names |= _list_field_names(iter_struct_fields(field.type, client), client)
+            names |= _list_field_names(field.type, client)
     return frozenset(names)
 
 

@@ -19,13 +19,15 @@ from simswarm.docker.client.spec_changes import (
     OPTIONS,
     ListChange,
     ServiceChange,
+    edit_labels,
+    edit_ulimits,
     with_single_valued_changes,
 )
 from simswarm.docker.errors import Refusal
-from simswarm.docker.spec_fields import edit_field
+from simswarm.docker.spec_fields import edit_field, set_field
 from simswarm.docker.values import parse_key_value
-from simswarm.swarm.base.engine import ContainerOptions, HealthCheck, Ulimit
-from simswarm.swarm.base.values import Labels, Value, labels, replace
+from simswarm.swarm.base.engine import ContainerOptions, HealthCheck
+from simswarm.swarm.base.values import Value, replace
 from simswarm.swarm.model.specs import (
     ContainerSpec,
     EndpointSpec,
@@ -71,15 +73,11 @@ class NewService(Value, frozen=True):
         container = ContainerSpec(self.image, args=self.args)
         spec = ServiceSpec(self.name, TaskSpec(container), mode, endpoint=EndpointSpec())
         if settings.no_health_check:
-            spec = edit_field(spec, HEALTH, _replace_old_value, HealthCheck(("NONE",)))
+            spec = set_field(spec, HEALTH, HealthCheck(("NONE",)))
         spec = with_single_valued_changes(spec, settings)
         for path, items in settings.lists.items():
             spec = edit_field(spec, path, _LIST_BUILDERS.get(path, _get_added_items), items)
         return spec
-
-
-def _replace_old_value(old: object, new: HealthCheck) -> HealthCheck:
-    return new
 
 
 def _without_unused_health_settings(change: ServiceChange, with_period: bool) -> ServiceChange:
@@ -136,10 +134,6 @@ def _get_added_items(old: object, items: ListChange) -> tuple[Any, ...]:
     return items.add
 
 
-def _build_key_value_pairs(old: object, items: ListChange) -> Labels:
-    return labels(dict(items.add))
-
-
 def _keep_last_value_per_variable(old: object, items: ListChange) -> tuple[str, ...]:
     """Keep only the last value of an environment variable that is set to different values."""
     variables: list[str] = []
@@ -154,23 +148,18 @@ def _keep_last_value_per_variable(old: object, items: ListChange) -> tuple[str, 
     return tuple(variables)
 
 
-def _build_ulimits(old: object, items: ListChange) -> tuple[Ulimit, ...]:
-    by_name = {ulimit.name: ulimit for ulimit in items.add}
-    return tuple(by_name[name] for name in sorted(by_name))
-
-
 def _build_capabilities(old: ContainerOptions, items: ListChange) -> ContainerOptions:
     added, dropped = initial_capabilities(items.add, items.rm)
     return replace(old, capabilities_add=added, capabilities_drop=dropped)
 
 
 _LIST_BUILDERS: Mapping[str, Callable[[Any, ListChange], Any]] = {
-    "labels": _build_key_value_pairs,
-    "task.container.labels": _build_key_value_pairs,
+    "labels": edit_labels,
+    "task.container.labels": edit_labels,
     ENV: _keep_last_value_per_variable,
     OPTIONS: _build_capabilities,
-    f"{OPTIONS}.sysctls": _build_key_value_pairs,
-    f"{OPTIONS}.ulimits": _build_ulimits,
+    f"{OPTIONS}.sysctls": edit_labels,
+    f"{OPTIONS}.ulimits": edit_ulimits,
 }
 """The functions that build list fields of a new service's spec, by field path.
 

@@ -37,7 +37,6 @@ from simswarm.docker.client.spec_changes import (
 from simswarm.docker.errors import FROM_DAEMON, NameNotResolved, Refusal
 from simswarm.swarm.base.engine import CredentialSpec
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.networks import NetworkReference
 from simswarm.swarm.model.objects import Network, Node, SecretOrConfig, Service, Task, Volume
 from simswarm.swarm.model.secrets_configs import KINDS, Reference, SecretOrConfigKind
 from simswarm.swarm.model.specs import (
@@ -225,13 +224,9 @@ def _with_network_ids(spec: ServiceSpec, copies: NetworkCopiesGetter) -> Script[
     ids = yield from _resolve_network_ids([reference.target for reference in attached], copies)
     resolved = sorted(
         [replace(reference, target=ids[reference.target]) for reference in attached],
-        key=_get_network_target,
+        key=lambda reference: reference.target,
     )
     return replace(spec, task=replace(spec.task, networks=tuple(resolved)))
-
-
-def _get_network_target(reference: NetworkReference) -> str:
-    return reference.target
 
 
 # ── services ─────────────────────────────────────────────────────────────────────────────────

@@ -16,7 +16,7 @@ from typing import Any
 
 from simswarm.docker.capabilities import RESET, effective_capabilities, normalize_capabilities
 from simswarm.docker.errors import Refusal
-from simswarm.docker.spec_fields import edit_field
+from simswarm.docker.spec_fields import edit_field, set_field
 from simswarm.docker.values import Lookup, fill_from_environment, parse_key_value
 from simswarm.swarm.base.engine import ContainerOptions, CredentialSpec, HealthCheck, Ulimit
 from simswarm.swarm.base.values import Labels, Value, labels, replace
@@ -126,7 +126,7 @@ def apply_service_change(
     if change.no_health_check:
         if has_health:
             raise Refusal(HEALTH_CONFLICT)
-        spec = edit_field(spec, HEALTH, _replace_old_value, HealthCheck(test=("NONE",)))
+        spec = set_field(spec, HEALTH, HealthCheck(test=("NONE",)))
     elif has_health or change.no_health_check is False:
         spec = edit_field(spec, f"{HEALTH}.test", _clear_if_equal, ("NONE",))
     spec = with_single_valued_changes(spec, change)
@@ -153,20 +153,16 @@ def with_single_valued_changes(spec: ServiceSpec, change: ServiceChange) -> Serv
     for path, value in change.settings.items():
         # The Engine API can't distinguish a period of 0 from none, so Swarm uses its default.
         is_unset = path in _MONITORING_PERIODS and value == 0
-        spec = edit_field(spec, path, _replace_old_value, None if is_unset else value)
+        spec = set_field(spec, path, None if is_unset else value)
     if change.log_driver:
         options = labels(dict(parse_key_value(option) for option in change.log_options))
-        spec = edit_field(spec, "task.log_driver", _replace_old_value, change.log_driver)
-        spec = edit_field(spec, f"{OPTIONS}.log_options", _replace_old_value, options)
+        spec = set_field(spec, "task.log_driver", change.log_driver)
+        spec = set_field(spec, f"{OPTIONS}.log_options", options)
     if change.credential_spec is not None:
         source, _, location = change.credential_spec.partition("://")
         credentials = CredentialSpec(source, location) if source else None
-        spec = edit_field(spec, f"{OPTIONS}.credential_spec", _replace_old_value, credentials)
+        spec = set_field(spec, f"{OPTIONS}.credential_spec", credentials)
     return spec
-
-
-def _replace_old_value(old: Any, new: Any) -> Any:
-    return new
 
 
 def _clear_if_equal(old: tuple[str, ...], unwanted: tuple[str, ...]) -> tuple[str, ...]:
@@ -227,7 +223,8 @@ def _edit_env_variables(old: tuple[str, ...], change: ListChange) -> tuple[str, 
     )
 
 
-def _edit_labels(old: Labels, change: ListChange) -> Labels:
+def edit_labels(old: Labels, change: ListChange) -> Labels:
+    """Remove labels by their keys, then add labels."""
     kept = {key: value for key, value in old if key not in change.rm}
     return labels({**kept, **dict(change.add)})
 
@@ -238,7 +235,7 @@ def _reduce_removals_to_keys(change: ListChange) -> ListChange:
 
 
 def _edit_sysctls(old: Labels, change: ListChange) -> Labels:
-    return _edit_labels(old, _reduce_removals_to_keys(change))
+    return edit_labels(old, _reduce_removals_to_keys(change))
 
 
 def _edit_secret_or_config_references(
@@ -284,12 +281,10 @@ def _edit_ports(old: tuple[Port, ...], change: ListChange) -> tuple[Port, ...]:
     return tuple(sorted((*kept, *added), key=text))
 
 
-def _edit_ulimits(old: tuple[Ulimit, ...], change: ListChange) -> tuple[Ulimit, ...]:
-    limits = {
-        ulimit.name: ulimit
-        for ulimit in old
-        if ulimit.name not in _reduce_removals_to_keys(change).rm
-    }
+def edit_ulimits(old: tuple[Ulimit, ...], change: ListChange) -> tuple[Ulimit, ...]:
+    """Remove ulimits by their names, add ulimits, and sort the result by name."""
+    removed = _reduce_removals_to_keys(change).rm
+    limits = {ulimit.name: ulimit for ulimit in old if ulimit.name not in removed}
     limits |= {ulimit.name: ulimit for ulimit in change.add}
     return tuple(limits[name] for name in sorted(limits))
 
@@ -321,10 +316,10 @@ def _edit_capabilities(old: ContainerOptions, change: ListChange) -> ContainerOp
 
 
 _EDITS: Mapping[str, Callable[[Any, ListChange], Any]] = {
-    "labels": _edit_labels,
+    "labels": edit_labels,
     "endpoint.ports": _edit_ports,
     ENV: _edit_env_variables,
-    "task.container.labels": _edit_labels,
+    "task.container.labels": edit_labels,
     MOUNTS: _edit_mounts,
     "task.container.secrets": _edit_secret_or_config_references,
     "task.container.configs": _edit_secret_or_config_references,
@@ -335,7 +330,7 @@ _EDITS: Mapping[str, Callable[[Any, ListChange], Any]] = {
     f"{OPTIONS}.groups": _edit_sorted_list,
     f"{OPTIONS}.hosts": _edit_extra_hosts,
     f"{OPTIONS}.sysctls": _edit_sysctls,
-    f"{OPTIONS}.ulimits": _edit_ulimits,
+    f"{OPTIONS}.ulimits": edit_ulimits,
     **{
         f"{OPTIONS}.{name}": _edit_sorted_set
         for name in ("nameservers", "dns_options", "dns_search")

@@ -165,11 +165,7 @@ def _decode_extra_hosts(value: Any, location: _DecodeLocation) -> tuple[str, ...
     elif location.client.before_25:
         return tuple(value)
     else:
-        hosts = [
-            entry.replace("=", ":", 1) if "=" in entry else entry
-            for entry in value
-            if "=" in entry or ":" in entry
-        ]
+        hosts = [entry.replace("=", ":", 1) for entry in value if "=" in entry or ":" in entry]
     if location.client.before_25:
         return tuple(hosts)
     return tuple(re.sub(r"^([^:]*:)\[(.+)\]$", r"\1\2", host, flags=re.DOTALL) for host in hosts)

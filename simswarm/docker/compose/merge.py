@@ -45,7 +45,6 @@ def merge(configs: Iterable[Config], client: Client) -> Config:
             volumes=_merge_key_value_pairs(base.volumes, other.volumes),
             secrets=_merge_key_value_pairs(base.secrets, other.secrets),
             configs=_merge_key_value_pairs(base.configs, other.configs),
-            remarks=base.remarks + other.remarks,
         )
     return base
 

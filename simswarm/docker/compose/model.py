@@ -205,16 +205,6 @@ class VolumeTmpfs(Value, frozen=True):
     size: int = 0
 
 
-class VolumeImage(Value, frozen=True):
-    """Options of an image mount."""
-
-    subpath: str = ""
-
-
-class VolumeCluster(Value, frozen=True):
-    """Options of a cluster volume mount. Docker defines none so far."""
-
-
 class ServiceVolumeConfig(Value, frozen=True):
     """An entry in a service's `volumes`. Empty options (`volume: {}`) differ from unset ones."""
 
@@ -226,8 +216,6 @@ class ServiceVolumeConfig(Value, frozen=True):
     bind: VolumeBind | None = None
     volume: VolumeVolume | None = None
     tmpfs: VolumeTmpfs | None = None
-    image: VolumeImage | None = None
-    cluster: VolumeCluster | None = None
 
 
 class FileReference(Value, frozen=True):

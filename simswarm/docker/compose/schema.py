@@ -418,7 +418,7 @@ def validate(content: Mapping[str, Any], version: str, client: Client) -> Iterat
         hint = f"use version: '3.{min(client.newest_schema, 8)}'"
         raise StackRefusal(f"unsupported Compose file version: {version}", ("version",), hint)
     _check_json_compatible(content, ())
-    errors = _validate_value(FILE, content, (), int(number[1]), client).errors
+    errors = _Validator(int(number[1]), client).validate(FILE, content, ()).errors
     while errors:
         blamed = _find_most_specific_error(errors)
         path = errors[blamed].path
@@ -446,13 +446,7 @@ def _check_json_compatible(value: Any, path: Path) -> None:
 
 
 def _find_most_specific_error(errors: list[SchemaViolation]) -> int:
-    best = 0
-    for index, error in enumerate(errors):
-        if error.depth > errors[best].depth or (
-            error.depth == errors[best].depth and error.is_type and not errors[best].is_type
-        ):
-            best = index
-    return best
+    return max(range(len(errors)), key=lambda index: (errors[index].depth, errors[index].is_type))
 
 
 def _find_reported_error(errors: list[SchemaViolation], primary_index: int) -> SchemaViolation:
@@ -485,37 +479,117 @@ def _get_json_type(value: Any) -> str:
     return "array" if isinstance(value, list) else "object"
 
 
-def _validate_value(
-    schema: Schema, value: Any, path: Path, version: int, client: Client
-) -> _ValidationResult:
-    result = _ValidationResult()
-    kind = _get_json_type(value)
-    effective = schema.for_version(version) or schema
-    if (
-        effective.types
-        and kind not in effective.types
-        and not (kind == "integer" and "number" in effective.types)
-    ):
-        result.add_error(
-            SchemaViolation(
-                path,
-                _format_type_error(effective.types),
-                _suggest_type_fix(effective, value, path),
-                is_type=True,
+class _Validator(NamedTuple):
+    """Validates values for a client, against the schemas of version 3.`version`."""
+
+    version: int
+    client: Client
+
+    def validate(self, schema: Schema, value: Any, path: Path) -> _ValidationResult:
+        result = _ValidationResult()
+        kind = _get_json_type(value)
+        effective = schema.for_version(self.version) or schema
+        if (
+            effective.types
+            and kind not in effective.types
+            and not (kind == "integer" and "number" in effective.types)
+        ):
+            result.add_error(
+                SchemaViolation(
+                    path,
+                    _format_type_error(effective.types),
+                    _suggest_type_fix(effective, value, path),
+                    is_type=True,
+                )
             )
-        )
+            return result
+        result.score += 3
+        if effective.one_of:
+            self._check_one_of_schema(result, effective.one_of, value, path)
+        if isinstance(value, list):
+            self._check_list(result, effective, value, path)
+        elif isinstance(value, dict):
+            self._check_mapping(result, effective, value, path)
+        elif kind in ("string", "integer", "number"):
+            result.score += 1
+            self._check_scalar(result, effective, value, path)
         return result
-    result.score += 3
-    if effective.one_of:
-        _check_one_of_schema(result, effective.one_of, value, path, version, client)
-    if isinstance(value, list):
-        _check_list(result, effective, value, path, version, client)
-    elif isinstance(value, dict):
-        _check_mapping(result, effective, value, path, version, client)
-    elif kind in ("string", "integer", "number"):
+
+    def _check_one_of_schema(
+        self, result: _ValidationResult, forms: tuple[Schema, ...], value: Any, path: Path
+    ) -> None:
+        attempts = [self.validate(form, value, path) for form in forms]
+        match_count = sum(not attempt.errors for attempt in attempts)
+        if match_count != 1:
+            message = "Must validate one and only one schema (oneOf)"
+            result.add_error(SchemaViolation(path, message, is_choice=True))
+        if not match_count:
+            result.merge(max(attempts, key=lambda attempt: attempt.score))
+
+    def _check_list(
+        self, result: _ValidationResult, schema: Schema, value: list[Any], path: Path
+    ) -> None:
         result.score += 1
-        _check_scalar(result, effective, value, path, client)
-    return result
+        if schema.items is not None:
+            for index, item in enumerate(value):
+                result.merge(self.validate(schema.items, item, (*path, index)))
+        if schema.has_unique_items:
+            index_by_json: dict[str, int] = {}
+            for index, item in enumerate(value):
+                text = json.dumps(item, sort_keys=True, default=str)
+                if text in index_by_json:
+                    message = f"array items[{index_by_json[text]},{index}] must be unique"
+                    result.add_error(SchemaViolation(path, message, f"{text} is listed twice"))
+                index_by_json[text] = index
+
+    def _check_mapping(
+        self, result: _ValidationResult, schema: Schema, value: dict[str, Any], path: Path
+    ) -> None:
+        result.score += 1
+        for key in schema.required:
+            if key in value:
+                result.score += 1
+            else:
+                result.add_error(SchemaViolation(path, f"{key} is required"))
+        known = {
+            key: form
+            for key, form in schema.keys.items()
+            if form.for_version(self.version) is not None
+        }
+        for key, item in value.items():
+            if schema.names is not None and re.search(schema.names[0], key):
+                result.merge(self.validate(schema.names[1], item, (*path, key)))
+                result.score += 1
+            elif key.startswith("x-") and self.version >= schema.extensions_since:
+                result.score += 1
+            elif key not in known and not schema.is_open:
+                message = f"Additional property {key} is not allowed"
+                result.add_error(
+                    SchemaViolation(path, message, _suggest_key_fix(schema, key, known), key=key)
+                )
+        for key, form in known.items():
+            if key in value:
+                result.merge(self.validate(form, value[key], (*path, key)))
+
+    def _check_scalar(
+        self, result: _ValidationResult, schema: Schema, value: Any, path: Path
+    ) -> None:
+        if schema.enum and value not in schema.enum:
+            known = ", ".join(f'"{word}"' for word in schema.enum)
+            field = SchemaViolation(path, "").field
+            result.add_error(
+                SchemaViolation(path, f"{field} must be one of the following: {known}")
+            )
+        if schema.minimum is not None and value < schema.minimum:
+            result.add_error(
+                SchemaViolation(path, f"Must be greater than or equal to {schema.minimum}")
+            )
+        if schema.format and not _matches_string_format(schema.format, value, self.client):
+            example = "1m30s or 500ms" if schema.format == "duration" else "8080:80"
+            hint = f"expected a value such as {example}"
+            result.add_error(
+                SchemaViolation(path, f"Does not match format '{schema.format}'", hint)
+            )
 
 
 def _format_type_error(types: tuple[str, ...]) -> str:
@@ -537,78 +611,6 @@ def _suggest_type_fix(schema: Schema, value: Any, path: Path) -> str:
     return f"write the number without quotes: {value}" if is_number else ""
 
 
-def _check_one_of_schema(
-    result: _ValidationResult,
-    forms: tuple[Schema, ...],
-    value: Any,
-    path: Path,
-    version: int,
-    client: Client,
-) -> None:
-    attempts = [_validate_value(form, value, path, version, client) for form in forms]
-    match_count = sum(not attempt.errors for attempt in attempts)
-    if match_count != 1:
-        message = "Must validate one and only one schema (oneOf)"
-        result.add_error(SchemaViolation(path, message, is_choice=True))
-    if not match_count:
-        result.merge(max(attempts, key=lambda attempt: attempt.score))
-
-
-def _check_list(
-    result: _ValidationResult,
-    schema: Schema,
-    value: list[Any],
-    path: Path,
-    version: int,
-    client: Client,
-) -> None:
-    result.score += 1
-    if schema.items is not None:
-        for index, item in enumerate(value):
-            result.merge(_validate_value(schema.items, item, (*path, index), version, client))
-    if schema.has_unique_items:
-        index_by_json: dict[str, int] = {}
-        for index, item in enumerate(value):
-            text = json.dumps(item, sort_keys=True, default=str)
-            if text in index_by_json:
-                message = f"array items[{index_by_json[text]},{index}] must be unique"
-                result.add_error(SchemaViolation(path, message, f"{text} is listed twice"))
-            index_by_json[text] = index
-
-
-def _check_mapping(
-    result: _ValidationResult,
-    schema: Schema,
-    value: dict[str, Any],
-    path: Path,
-    version: int,
-    client: Client,
-) -> None:
-    result.score += 1
-    for key in schema.required:
-        if key in value:
-            result.score += 1
-        else:
-            result.add_error(SchemaViolation(path, f"{key} is required"))
-    known = {
-        key: form for key, form in schema.keys.items() if form.for_version(version) is not None
-    }
-    for key, item in value.items():
-        if schema.names is not None and re.search(schema.names[0], key):
-            result.merge(_validate_value(schema.names[1], item, (*path, key), version, client))
-            result.score += 1
-        elif key.startswith("x-") and version >= schema.extensions_since:
-            result.score += 1
-        elif key not in known and not schema.is_open:
-            message = f"Additional property {key} is not allowed"
-            result.add_error(
-                SchemaViolation(path, message, _suggest_key_fix(schema, key, known), key=key)
-            )
-    for key, form in known.items():
-        if key in value:
-            result.merge(_validate_value(form, value[key], (*path, key), version, client))
-
-
 def _suggest_key_fix(schema: Schema, key: str, known: Mapping[str, Schema]) -> str:
     if key in schema.keys:
         return f"this key requires version '3.{schema.keys[key].since}' or later"
@@ -617,23 +619,6 @@ def _suggest_key_fix(schema: Schema, key: str, known: Mapping[str, Schema]) -> s
     if schema.extensions_since != NEVER and key.startswith(("x_", "X_", "X-")):
         return f"did you mean 'x-{key[2:]}'?"
     return _HINTS.get(key, "") or did_you_mean(key, known)
-
-
-def _check_scalar(
-    result: _ValidationResult, schema: Schema, value: Any, path: Path, client: Client
-) -> None:
-    if schema.enum and value not in schema.enum:
-        known = ", ".join(f'"{word}"' for word in schema.enum)
-        field = SchemaViolation(path, "").field
-        result.add_error(SchemaViolation(path, f"{field} must be one of the following: {known}"))
-    if schema.minimum is not None and value < schema.minimum:
-        result.add_error(
-            SchemaViolation(path, f"Must be greater than or equal to {schema.minimum}")
-        )
-    if schema.format and not _matches_string_format(schema.format, value, client):
-        example = "1m30s or 500ms" if schema.format == "duration" else "8080:80"
-        hint = f"expected a value such as {example}"
-        result.add_error(SchemaViolation(path, f"Does not match format '{schema.format}'", hint))
 
 
 def _matches_string_format(name: str, value: Any, client: Client) -> bool:

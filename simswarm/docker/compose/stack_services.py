@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum
 from typing import TypeVar
 
+from simswarm.docker.api.object_json import dashed_enum_name
 from simswarm.docker.capabilities import initial_capabilities
 from simswarm.docker.compose import model as compose
 from simswarm.docker.compose.copies import apply_spec_patch
@@ -26,7 +27,7 @@ from simswarm.docker.compose.stacks import (
     get_network_keys,
 )
 from simswarm.docker.flags import BadValue, go_quote
-from simswarm.docker.values import parse_nano_cpus
+from simswarm.docker.values import PROPAGATIONS, parse_nano_cpus
 from simswarm.swarm.base.engine import (
     ContainerOptions,
     CredentialSpec,
@@ -42,7 +43,6 @@ from simswarm.swarm.model.versions import NEWEST, version
 from simswarm.swarm.model.volumes import CLUSTER, GROUP
 
 _NODE_NETWORKS = ("default", "bridge", "host", "none")
-_PROPAGATIONS = ("rprivate", "private", "rshared", "shared", "rslave", "slave")
 _JOBS_SINCE = (23,)
 """The first Docker CLI version that supports job services in stack files.
 
@@ -389,9 +389,7 @@ class _ServiceConverter:
             raise self._build_refusal(message, "volumes", number, "source")
         for option in _INCOMPATIBLE_OPTIONS[kind]:
             if getattr(mount, option) is not None:
-                # the plural is docker's
-                word = "images" if (kind, option) == ("volume", "image") else option
-                message = f"{word} options are incompatible with type {kind}"
+                message = f"{option} options are incompatible with type {kind}"
                 raise self._build_refusal(message, "volumes", number, option)
 
     # ── enum values that only the engine checks ──────────────────────────────────────────────
@@ -403,12 +401,10 @@ class _ServiceConverter:
             if mount.type == "image":
                 self._refuse_enum_value("invalid MountType: {}", mount.type, "volumes", number)
             value = "" if mount.bind is None else mount.bind.propagation
-            if value and value.lower() not in _PROPAGATIONS:
+            if value and value.lower() not in PROPAGATIONS:
                 self._refuse_enum_value("invalid MountPropagation: {}", value, "volumes", number)
-        if restart is not None and restart.condition not in (
-            "",
-            *_list_enum_api_names(specs.RestartCondition),
-        ):
+        conditions = ("", *map(dashed_enum_name, specs.RestartCondition))
+        if restart is not None and restart.condition not in conditions:
             self._refuse_enum_value(
                 "invalid RestartCondition: {}", restart.condition, "deploy", "restart_policy"
             )
@@ -422,7 +418,7 @@ class _ServiceConverter:
                 ("failure action", update.failure_action, specs.FailureAction),
                 ("order", update.order, specs.UpdateOrder),
             ):
-                if value not in ("", *_list_enum_api_names(enum_type)):
+                if value not in ("", *map(dashed_enum_name, enum_type)):
                     self._refuse_enum_value(
                         f"unrecognized update {setting} {value}", "", "deploy", key
                     )
@@ -437,11 +433,11 @@ class _ServiceConverter:
 
 
 _INCOMPATIBLE_OPTIONS: Mapping[str, tuple[str, ...]] = {
-    "volume": ("image", "tmpfs", "bind", "cluster"),
-    "image": ("volume", "bind", "tmpfs", "cluster"),
-    "bind": ("volume", "image", "tmpfs", "cluster"),
-    "tmpfs": ("bind", "volume", "image", "cluster"),
-    "npipe": ("volume", "image", "tmpfs"),
+    "volume": ("tmpfs", "bind"),
+    "image": ("volume", "bind", "tmpfs"),
+    "bind": ("volume", "tmpfs"),
+    "tmpfs": ("bind", "volume"),
+    "npipe": ("volume", "tmpfs"),
     CLUSTER: ("tmpfs", "bind", "volume"),
 }
 """The options that are incompatible with each mount type, in the order Docker checks them."""
@@ -478,11 +474,6 @@ def _convert_update_config(config: compose.UpdateConfig | None) -> specs.UpdateC
         max_failure_ratio=config.max_failure_ratio,
         order=_parse_enum(specs.UpdateOrder, config.order, specs.UpdateOrder.STOP_FIRST),
     )
-
-
-def _list_enum_api_names(kind: type[IntEnum]) -> list[str]:
-    """Return the members of an enumeration as the API writes them."""
-    return [member.name.lower().replace("_", "-") for member in kind]
 
 
 def _parse_enum(kind: type[EnumT], word: str, default: EnumT) -> EnumT:

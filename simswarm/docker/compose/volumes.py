@@ -7,8 +7,7 @@ from __future__ import annotations
 
 from simswarm.docker.compose.model import ServiceVolumeConfig, VolumeBind, VolumeVolume
 from simswarm.docker.flags import BadValue
-
-PROPAGATIONS = ("private", "rprivate", "rshared", "rslave", "shared", "slave")
+from simswarm.docker.values import PROPAGATIONS
 
 
 def parse_volume(text: str) -> ServiceVolumeConfig:

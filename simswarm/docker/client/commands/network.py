@@ -87,20 +87,19 @@ class CreateNetworkCommand(Value, frozen=True):
         """Create the network, unless its name is already in use."""
         local = context.local_networks
         copies = context.network_copies
+        engine = context.versions.engine_name
         if self.is_local:
             others = yield from list_networks(copies)
-            self._check_allowed_by_engine((*others, *local.values()), context.versions.engine_name)
+            self._check_allowed_by_engine((*others, *local.values()), engine)
             present = (*copies(), *local.values())
-            refuse_taken_subnets(self.spec, present, context.versions.engine_name)
+            refuse_taken_subnets(self.spec, present, engine)
             return create_local_network(self.spec, local, others, context.now)
         result = yield ListNetworks(names=(self.spec.name,))
         if isinstance(result, CallFailed) and NOT_A_MANAGER_TEXT in result.message:
-            self._check_allowed_by_engine(
-                (*copies(), *local.values()), context.versions.engine_name
-            )
+            self._check_allowed_by_engine((*copies(), *local.values()), engine)
             raise Refusal(FROM_DAEMON + ON_A_WORKER)
         known = (*expect_result(result, NetworkList).networks, *copies(), *local.values())
-        self._check_allowed_by_engine(known, context.versions.engine_name)
+        self._check_allowed_by_engine(known, engine)
         return (yield from create_network(self.spec, known))
 
     def _check_allowed_by_engine(self, known: Sequence[Network], engine: str) -> None:

@@ -21,6 +21,7 @@ from itertools import chain
 from typing import Any
 
 from simswarm.docker import values
+from simswarm.docker.api.object_json import dashed_enum_name
 from simswarm.docker.client.spec_changes import (
     GENERIC,
     HEALTH,
@@ -111,14 +112,11 @@ def _parse_mount(text: str) -> Mount:
     if mount.kind not in (*values.MOUNT_KINDS, CLUSTER):  # the swarm may still refuse CLUSTER
         raise BadRequest(f'Error response from daemon: invalid MountType: "{mount.kind}"')
     propagation = dict(mount.options).get("bind.propagation", "")
-    if propagation and propagation not in _PROPAGATIONS:
+    if propagation and propagation not in values.PROPAGATIONS:
         raise BadRequest(f'Error response from daemon: invalid MountPropagation: "{propagation}"')
     if mount.source.startswith("."):  # as clients since 23 do; the working directory is the root
         return replace(mount, source=posixpath.normpath(f"/{mount.source}"))
     return mount
-
-
-_PROPAGATIONS = ("private", "rprivate", "shared", "rshared", "slave", "rslave")
 
 
 def _parse_address(text: str) -> str:
@@ -186,10 +184,8 @@ def _parse_ulimit(text: str) -> Ulimit:
 
 Reader = Callable[[str], Any]
 _ACTIONS = {action.name.lower(): action for action in FailureAction}
-_ORDERS = {order.name.lower().replace("_", "-"): order for order in UpdateOrder}
-_CONDITIONS = {
-    condition.name.lower().replace("_", "-"): condition for condition in RestartCondition
-}
+_ORDERS = {dashed_enum_name(order): order for order in UpdateOrder}
+_CONDITIONS = {dashed_enum_name(condition): condition for condition in RestartCondition}
 _MODES = {"vip": EndpointMode.VIP, "dnsrr": EndpointMode.DNSRR}
 # an empty value selects the default
 _ACTIONS[""] = FailureAction.PAUSE

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from simswarm.docker import values
-from simswarm.docker.api.object_json import volume_to_json
+from simswarm.docker.api.object_json import SHARING, enum_name, volume_to_json
 from simswarm.docker.client.command import (
     Command,
     CommandContext,
@@ -170,12 +170,8 @@ _CREATE = FlagSet(
 )
 _KINDS: Mapping[str, Literal["mount", "block"]] = {"mount": "mount", "block": "block"}
 _SCOPES = {"multi": Scope.MULTI}
-_SHARING = {"readonly": Sharing.READ_ONLY, "onewriter": Sharing.ONE_WRITER, "all": Sharing.ALL}
-_AVAILABILITY = {
-    "active": Availability.ACTIVE,
-    "pause": Availability.PAUSE,
-    "drain": Availability.DRAIN,
-}
+_SHARING = {word: sharing for sharing, word in SHARING.items()}
+_AVAILABILITY = {enum_name(state): state for state in Availability}
 
 
 def is_cluster_volume_requested(parsed: ParsedArguments) -> bool:
