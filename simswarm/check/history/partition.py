@@ -123,21 +123,18 @@ def _rank_operations(
         if operation.end is not None:
             events.append((operation.end, 1, index))
     events.sort()
-    starts = [0] * len(key_operations)
-    ends = [0] * len(key_operations)
-    order: list[int] = []
+    starts: dict[int, int] = {}
+    ends: dict[int, int] = {}
     for position, (_, is_end, index) in enumerate(events):
         if is_end:
             ends[index] = position
         else:
             starts[index] = position
-            order.append(index)
     ranked: list[RankedOperation] = []
-    for index in order:
+    for index, start in starts.items():
         action = actions[index]
         if action is not None:
-            end = None if key_operations[index].end is None else ends[index]
-            ranked.append(RankedOperation(numbers[index], action, starts[index], end))
+            ranked.append(RankedOperation(numbers[index], action, start, ends.get(index)))
     return ranked
 
 

@@ -54,11 +54,8 @@ def format_failure(verdict: Verdict, lines: Sequence[int]) -> str:
     count = len(window.operations)
     subject = "this operation" if count == 1 else f"these {count} operations"
     text = [f"key {format_value(window.key)}: no valid order for {subject}, from {begin} to {end}"]
-    around = window.around
-    omitted = 0
-    if len(around) > MAX_OVERLAPPING:
-        omitted = len(around) - MAX_OVERLAPPING
-        around = around[-MAX_OVERLAPPING:]
+    omitted = max(0, len(window.around) - MAX_OVERLAPPING)
+    around = window.around[omitted:]
     numbers = (*window.numbers, *window.around_numbers[omitted:])
     rows = _format_operation_rows(
         (*window.operations, *around), [lines[number] for number in numbers]

@@ -110,11 +110,8 @@ class DurableBeforeAcknowledged(Invariant):
             decode_record_headers(records) if heads is None else heads
         )
 
-    def on_write_requested(self, manager: str, write: Write, heads: Heads | None = None) -> None:
-        """Record a write that a manager has requested.
-
-        Pass `heads` if the record headers are already decoded.
-        """
+    def on_write_requested(self, manager: str, write: Write, heads: Heads) -> None:
+        """Record a write that a manager has requested, whose records have the headers `heads`."""
         disk = self._disks.get(manager)
         if disk is None or write.file != WAL:
             return
@@ -122,9 +119,7 @@ class DurableBeforeAcknowledged(Invariant):
             disk.floor = 0
             disk.snapshot_token = 0
             disk.entries = []
-        disk.add_records(
-            decode_record_headers(write.records) if heads is None else heads, write.token
-        )
+        disk.add_records(heads, write.token)
         disk.pending.append(write.token)
 
     def on_write_completed(self, manager: str, write_result: Written) -> None:
@@ -150,14 +145,14 @@ class DurableBeforeAcknowledged(Invariant):
         self.checked += 1
         offset = reply.index - disk.floor - 1
         if offset >= len(disk.entries):
-            self._report_not_durable(
-                manager, f"acknowledged entry {reply.index}, which it never wrote", reply.index
+            self.fail(
+                f"{manager} acknowledged entry {reply.index}, which it never wrote", reply.index
             )
             return
         written_by = disk.entries[offset] if offset >= 0 else disk.snapshot_token
         if written_by > disk.durable and written_by > send.after:
-            self._report_not_durable(
-                manager, f"acknowledged entry {reply.index} before it was durable", reply.index
+            self.fail(
+                f"{manager} acknowledged entry {reply.index} before it was durable", reply.index
             )
 
     def _check_ballot(
@@ -176,9 +171,6 @@ class DurableBeforeAcknowledged(Invariant):
         if disk.hard.term > term and disk.hard_token <= durable_token:
             return  # after a restart under a new id it is no longer bound by that vote
         if (disk.hard.term, disk.hard.vote) != vote:
-            self._report_not_durable(manager, f"sent its vote in term {term}, which it never wrote")
+            self.fail(f"{manager} sent its vote in term {term}, which it never wrote")
         elif disk.hard_token > durable_token:
-            self._report_not_durable(manager, f"sent its vote in term {term} before it was durable")
-
-    def _report_not_durable(self, manager: str, description: str, entry: int | None = None) -> None:
-        self.fail(f"{manager} {description}", entry)
+            self.fail(f"{manager} sent its vote in term {term} before it was durable")

@@ -203,11 +203,8 @@ class RaftSafety:
         self._append_records(log, valid, valid_heads)
         return log
 
-    def on_write_requested(self, manager: str, write: Write, heads: Heads | None = None) -> None:
-        """Record a write that a manager has requested.
-
-        Pass `heads` if the record headers are already decoded.
-        """
+    def on_write_requested(self, manager: str, write: Write, heads: Heads) -> None:
+        """Record a write that a manager has requested, whose records have the headers `heads`."""
         log = self._logs.get(manager)
         if log is None or write.file != WAL:
             return
@@ -245,12 +242,8 @@ class RaftSafety:
             message = f"{manager} and another manager applied different changes at index {index}"
             self.machines.fail(message)
 
-    def _append_records(
-        self, log: TrackedLog, records: Sequence[bytes], heads: Heads | None = None
-    ) -> None:
+    def _append_records(self, log: TrackedLog, records: Sequence[bytes], heads: Heads) -> None:
         chain = log.chain
-        if heads is None:
-            heads = decode_record_headers(records)
         for payload, entry in zip(records, heads, strict=True):
             if type(entry) is not EntryHeader:
                 if type(entry) is SnapshotHeader:

@@ -270,9 +270,7 @@ class RestartsFollowPolicy(HistoryInvariant):
         self.checked += 1
         key = get_slot_key(new_task)
         version = new_task.spec_version
-        recorded, times = self._restarts.get(key, (version, []))
-        if recorded != version:
-            times = []
+        _, times = self._restarts.get(key, (version, []))
         if old_task.spec_version == version:  # the first task of a version isn't a restart
             ended = old_task.status.applied_at or old_task.status.timestamp
             window = policy.window or 0

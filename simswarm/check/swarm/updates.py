@@ -185,19 +185,15 @@ class UpdatesTolerateFailures(HistoryInvariant):
                     self._tallies.pop(item.id, None)
 
     def _on_service_changed(self, service: Service, old_service: Service) -> None:
+        state = get_update_state(service)
         if (
-            get_update_state(service) == get_update_state(old_service)
+            state == get_update_state(old_service)
             and service.spec_version == old_service.spec_version
         ):
             return
         tally = self._tallies.pop(service.id, None)
-        is_manual_rollback = (
-            service.previous_spec is not None and get_update_state(service) != UpdateState.PAUSED
-        )
-        stops = (
-            get_update_state(service) in _FAILURE_ACTIONS
-            or get_update_state(service) == UpdateState.ROLLBACK_PAUSED
-        )
+        is_manual_rollback = service.previous_spec is not None and state != UpdateState.PAUSED
+        stops = state in _FAILURE_ACTIONS or state == UpdateState.ROLLBACK_PAUSED
         if tally is not None and stops and not is_manual_rollback:
             self._check_ratio_exceeded(service, old_service, tally)
         if is_updating(service) and isinstance(service.spec.mode, Replicated):
@@ -279,8 +275,11 @@ class UpdatesRespectParallelism(HistoryInvariant):
                 before[item.id] = item
                 self._on_service_changed(item, change.old)
 
+    def _get_update_key(self, service: Service) -> tuple[object, ...]:
+        return service.spec_version, self._history.leadership, get_update_state(service)
+
     def _get_tracked_update(self, service: Service) -> _TrackedUpdate:
-        key = (service.spec_version, self._history.leadership, get_update_state(service))
+        key = self._get_update_key(service)
         run = self._runs.get(service.id)
         if run is None or run.key != key:
             run = self._runs[service.id] = _TrackedUpdate(key)
@@ -295,7 +294,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
             return  # a task of another version is the last of an update that a new spec just ended
         run = self._get_tracked_update(service)
         config = get_update_config(service)
-        self._check_update_order(task, service, config)
+        self._check_update_order(task, config)
         run.starting[task.id] = None
         self.checked += 1
         since = self._history.now - compute_min_timer_delay(config.delay)
@@ -307,7 +306,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
             )
             self.fail(f"{describe(task)}: {message}")
 
-    def _check_update_order(self, new_task: Task, service: Service, config: UpdateConfig) -> None:
+    def _check_update_order(self, new_task: Task, config: UpdateConfig) -> None:
         """Check that a new task follows the update order.
 
         With stop-first, the same entry must shut the old task down. With start-first, the old task
@@ -365,11 +364,7 @@ class UpdatesRespectParallelism(HistoryInvariant):
         run = self._runs.get(service.id)
         if run is None or get_update_state(service) == get_update_state(old_service):
             return
-        same_run = run.key == (
-            old_service.spec_version,
-            self._history.leadership,
-            get_update_state(old_service),
-        )
+        same_run = run.key == self._get_update_key(old_service)
         if (
             same_run
             and is_updating(old_service)

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 from simswarm.check.invariant import MAX_VIOLATIONS, Invariant
 from simswarm.check.raft.durability import DurableBeforeAcknowledged
-from simswarm.check.raft.safety import RaftSafety
+from simswarm.check.raft.safety import RaftSafety, decode_record_headers
 from simswarm.swarm.base.effects import Channel, Send, Write, WriteMode, Written
 from simswarm.swarm.raft.messages import (
     AppendEntriesReply,
@@ -33,6 +33,10 @@ def write(*entries: tuple[int, int, str], token: int = 1) -> Write:
     return Write("wal", WriteMode.APPEND, records(*entries), token)
 
 
+def request(checker, manager: str, write: Write) -> None:
+    checker.on_write_requested(manager, write, decode_record_headers(write.records))
+
+
 def member(term: int, commit: int, role: Role = Role.FOLLOWER):
     return SimpleNamespace(term=term, role=role, log=SimpleNamespace(committed=commit))
 
@@ -56,18 +60,18 @@ def test_two_leaders_of_one_term_are_caught():
 
 def test_logs_with_the_same_entry_but_different_earlier_ones_are_caught():
     safety = watch()
-    safety.on_write_requested("m1", write((1, 1, "a"), (2, 2, "b")))
-    safety.on_write_requested("m2", write((1, 1, "a"), (2, 2, "b")))
+    request(safety, "m1", write((1, 1, "a"), (2, 2, "b")))
+    request(safety, "m2", write((1, 1, "a"), (2, 2, "b")))
     assert safety.matching.holds
-    safety.on_write_requested("m3", write((1, 1, "x"), (2, 2, "b")))
+    request(safety, "m3", write((1, 1, "x"), (2, 2, "b")))
     assert "entry 1 of term 1" in safety.matching.violations[0].message
 
 
 def test_a_conflicting_tail_that_is_overwritten_is_fine():
     safety = watch()
-    safety.on_write_requested("m1", write((1, 1, "a"), (1, 2, "b"), (1, 3, "c")))
-    safety.on_write_requested("m1", write((2, 2, "d")))
-    safety.on_write_requested("m2", write((1, 1, "a"), (2, 2, "d")))
+    request(safety, "m1", write((1, 1, "a"), (1, 2, "b"), (1, 3, "c")))
+    request(safety, "m1", write((2, 2, "d")))
+    request(safety, "m2", write((1, 1, "a"), (2, 2, "d")))
     for name in ("m1", "m2"):
         safety.on_step(name, member(2, 2))
     assert all(invariant.holds for invariant in safety.invariants)
@@ -75,15 +79,15 @@ def test_a_conflicting_tail_that_is_overwritten_is_fine():
 
 def test_a_gap_in_a_log_is_caught():
     safety = watch()
-    safety.on_write_requested("m1", write((1, 2, "b")))
+    request(safety, "m1", write((1, 2, "b")))
     assert "wrote entry 2, but its log ends at 0" in safety.matching.violations[0].message
 
 
 def test_a_leader_without_a_committed_entry_is_caught_and_counted():
     safety = watch()
-    safety.on_write_requested("m1", write((1, 1, "a"), (1, 2, "b"), (1, 3, "c")))
+    request(safety, "m1", write((1, 1, "a"), (1, 2, "b"), (1, 3, "c")))
     safety.on_step("m1", member(1, 3, Role.LEADER))
-    safety.on_write_requested("m2", write((1, 1, "a")))
+    request(safety, "m2", write((1, 1, "a")))
     safety.on_step("m2", member(2, 0, Role.LEADER))
     assert safety.completeness.violations[0].message.startswith(
         "m2 became leader in term 2 without the committed entry 2"
@@ -93,7 +97,7 @@ def test_a_leader_without_a_committed_entry_is_caught_and_counted():
 
 def test_a_leader_of_an_old_term_needs_no_entries_of_newer_terms():
     safety = watch()
-    safety.on_write_requested("m1", write((3, 1, "a")))
+    request(safety, "m1", write((3, 1, "a")))
     safety.on_step("m1", member(3, 1, Role.LEADER))
     safety.on_step("m2", member(2, 0, Role.LEADER))
     assert safety.completeness.holds
@@ -101,9 +105,9 @@ def test_a_leader_of_an_old_term_needs_no_entries_of_newer_terms():
 
 def test_members_that_commit_different_entries_are_caught():
     safety = watch()
-    safety.on_write_requested("m1", write((1, 1, "a"), (1, 2, "b")))
+    request(safety, "m1", write((1, 1, "a"), (1, 2, "b")))
     safety.on_step("m1", member(1, 2, Role.LEADER))
-    safety.on_write_requested("m2", write((1, 1, "a"), (2, 2, "z")))
+    request(safety, "m2", write((1, 1, "a"), (2, 2, "z")))
     safety.on_step("m2", member(2, 2))
     assert "m2 overwrote the committed entry 2" in safety.machines.violations[0].message
     assert safety.committed_lost == 1
@@ -111,10 +115,10 @@ def test_members_that_commit_different_entries_are_caught():
 
 def test_a_lost_entry_is_counted_once_however_often_its_loss_is_seen():
     safety = watch()
-    safety.on_write_requested("m1", write((1, 1, "a"), (1, 2, "b")))
+    request(safety, "m1", write((1, 1, "a"), (1, 2, "b")))
     safety.on_step("m1", member(1, 2, Role.LEADER))
     for name, role in (("m2", Role.LEADER), ("m3", Role.FOLLOWER)):
-        safety.on_write_requested(name, write((1, 1, "a"), (2, 2, "z")))
+        request(safety, name, write((1, 1, "a"), (2, 2, "z")))
         safety.on_step(name, member(2, 2, role))
     assert len(safety.machines.violations) == 2
     assert safety.committed_lost == 1
@@ -148,9 +152,9 @@ def test_changes_are_compared_long_after_the_first_manager_has_applied_them():
 
 def test_a_reboot_takes_the_log_from_the_disk():
     safety = watch()
-    safety.on_write_requested("m1", write((1, 1, "a"), (1, 2, "b")))
+    request(safety, "m1", write((1, 1, "a"), (1, 2, "b")))
     safety.on_boot("m1", records((1, 1, "a")))
-    safety.on_write_requested("m1", write((2, 2, "c")))
+    request(safety, "m1", write((2, 2, "c")))
     safety.on_step("m1", member(2, 2))
     assert all(invariant.holds for invariant in safety.invariants)
 
@@ -162,8 +166,9 @@ def send(message, after: int = 0) -> Send:
 def acknowledging() -> DurableBeforeAcknowledged:
     invariant = DurableBeforeAcknowledged(clock)
     invariant.on_boot("m1", ())
-    invariant.on_write_requested("m1", write((1, 1, "a"), token=4))
-    invariant.on_write_requested(
+    request(invariant, "m1", write((1, 1, "a"), token=4))
+    request(
+        invariant,
         "m1",
         Write("wal", WriteMode.APPEND, (codec.encode_record(HardState(2, 3, 0)),), 5),
     )

@@ -8,7 +8,7 @@ import pytest
 
 from simswarm.check.raft.durability import DurableBeforeAcknowledged
 from simswarm.check.raft.rules import RaftRules, quorums_overlap
-from simswarm.check.raft.safety import RaftSafety
+from simswarm.check.raft.safety import RaftSafety, decode_record_headers
 from simswarm.swarm.base.effects import Channel, Send, Write, WriteMode, Written
 from simswarm.swarm.raft.messages import (
     AppendEntriesReply,
@@ -27,6 +27,10 @@ THREE = Membership((1, 2, 3))
 
 def clock() -> int:
     return 7
+
+
+def request(checker, manager: str, write: Write) -> None:
+    checker.on_write_requested(manager, write, decode_record_headers(write.records))
 
 
 class Bench:
@@ -67,8 +71,8 @@ class Bench:
         self.tokens += 1
         records = tuple(codec.encode_record(Entry(term, index, b"x")) for index in indexes)
         write = Write("wal", WriteMode.APPEND, records, self.tokens)
-        self.safety.on_write_requested(name, write)
-        self.durability.on_write_requested(name, write)
+        request(self.safety, name, write)
+        request(self.durability, name, write)
         self.raft(name).log.last_index = max(indexes, default=0)
         if durable:
             self.rules.on_write_completed(name, Written(self.tokens))
@@ -329,7 +333,7 @@ def test_entries_before_the_snapshot_only_cut_later_ones():
 def test_an_acknowledgement_of_a_snapshot_waits_for_the_log_behind_it():
     bench = Bench()
     begins = Write("wal", WriteMode.REPLACE, (codec.encode_log_start(5, 1),), 9)
-    bench.durability.on_write_requested("m2", begins)
+    request(bench.durability, "m2", begins)
     frame = codec.encode(AppendEntriesReply(1, 2, 1, 5))
     bench.durability.on_send("m2", Send("m1", frame, Channel.CONSENSUS, after=9))
     assert bench.durability.holds
@@ -341,7 +345,7 @@ def test_an_acknowledgement_of_a_snapshot_waits_for_the_log_behind_it():
 def test_a_state_after_a_snapshot_counts_as_written():
     bench = Bench()
     records = (codec.encode_log_start(5, 1), codec.encode_record(HardState(3, 1, 5)))
-    bench.durability.on_write_requested("m2", Write("wal", WriteMode.REPLACE, records, 9))
+    request(bench.durability, "m2", Write("wal", WriteMode.REPLACE, records, 9))
     frame = codec.encode(RequestVoteReply(3, 2, 1, True))
     bench.durability.on_send("m2", Send("m1", frame, Channel.CONSENSUS, after=9))
     assert bench.durability.holds
