@@ -164,5 +164,4 @@ class _TaskCounter:
 
     def _deploy(self, prefix: str | None, stack: Stack) -> Iterator[_Demand]:
         for spec in stack.services:
-            name = spec.name if prefix is None else add_stack_prefix(prefix, spec.name)
-            yield _Demand(name, self._count_tasks(spec))
+            yield _Demand(add_stack_prefix(prefix, spec.name), self._count_tasks(spec))

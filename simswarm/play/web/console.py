@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from itertools import islice
+from posixpath import commonprefix
 
 from simswarm.docker.api.errors import ApiError
 from simswarm.play.completion import complete
@@ -145,9 +146,7 @@ class Console:
         start, candidates = complete(text, self._playground, self.keyboard.prompt.directory)
         if not candidates:
             return CompletedInput(text, candidates)
-        word = candidates[0]
-        while not all(candidate.startswith(word) for candidate in candidates):
-            word = word[:-1]
+        word = commonprefix(candidates)
         if len(candidates) == 1 and not word.endswith("/"):
             word += " "
         return CompletedInput(text[:start] + word, candidates)

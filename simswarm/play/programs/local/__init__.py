@@ -19,8 +19,6 @@ from simswarm.play.programs.local.logs import LOGS
 from simswarm.play.programs.local.run import RUN
 from simswarm.play.programs.local.version import VERSION
 
-__all__ = ["LOCAL_COMMANDS", "LocalCommand"]
-
 _CONTAINER_COMMANDS = {
     "exec": EXEC,
     "kill": lifecycle.KILL,
@@ -43,14 +41,11 @@ LOCAL_COMMANDS: Mapping[tuple[str, ...], LocalCommand] = {
     ("inspect",): INSPECT,
     ("version",): VERSION,
     ("container", "ls"): containers.PS,
-    ("container", "list"): containers.PS,
     **{("container", name): command for name, command in _CONTAINER_COMMANDS.items()},
     ("container", "inspect"): define_inspect_command("container"),
     ("container", "prune"): lifecycle.PRUNE,
-    ("container", "remove"): lifecycle.REMOVE,
     ("image", "inspect"): define_inspect_command("image"),
     ("image", "ls"): IMAGES,
-    ("image", "list"): IMAGES,
     ("network", "connect"): networks.CONNECT,
     ("network", "disconnect"): networks.DISCONNECT,
     ("network", "inspect"): networks.INSPECT,
@@ -61,9 +56,7 @@ LOCAL_COMMANDS: Mapping[tuple[str, ...], LocalCommand] = {
     ("volume", "create"): volumes.CREATE,
     ("volume", "inspect"): define_inspect_command("volume"),
     ("volume", "ls"): volumes.LIST,
-    ("volume", "list"): volumes.LIST,
     ("volume", "prune"): volumes.PRUNE,
     ("volume", "rm"): volumes.REMOVE,
-    ("volume", "remove"): volumes.REMOVE,
 }
-"""The commands by their words. Within a group, a command's name precedes its aliases."""
+"""The commands by their words. Aliases are those of the client's groups."""
