@@ -26,6 +26,8 @@ from simswarm.swarm.base.trace import committed, consensus, faults
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.scenario import CallEnded, EventFired
 
+_TaskRecord = committed.TaskStateChanged | committed.TaskMessageChanged | committed.TaskRemoved
+
 
 def read_trace(
     name: str, records: Iterable[TraceRecord], end: float, scenario: Scenario
@@ -125,14 +127,9 @@ def _list_node_steps(t: float, verb: str, nodes: Iterable[str]) -> list[Scenario
 
 
 def _extract_task_histories(records: Iterable[TraceRecord]) -> Iterator[TaskHistory]:
-    by_task: dict[
-        str, list[committed.TaskStateChanged | committed.TaskMessageChanged | committed.TaskRemoved]
-    ] = {}
+    by_task: dict[str, list[_TaskRecord]] = {}
     for record in records:
-        if isinstance(
-            record,
-            committed.TaskStateChanged | committed.TaskMessageChanged | committed.TaskRemoved,
-        ):
+        if isinstance(record, _TaskRecord):
             by_task.setdefault(record.task, []).append(record)
     for task_records in by_task.values():
         changes = []

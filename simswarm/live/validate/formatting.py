@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from simswarm.docker.units import truncate_with_ellipsis
 from simswarm.live.compare.evaluation import MIN_SEEDS
 from simswarm.live.compare.tolerances import EXACT
 from simswarm.live.validate.prediction import Cell, Measure, Prediction
@@ -74,11 +75,7 @@ def _format_table(validation: Validation) -> Iterator[str]:
     columns = [column for column in REAL_COLUMNS if column in validation.expectations[0].real]
     rows = [["", f"simulated, {plural(len(validation.samples), 'seed')}", *columns, ""]]
     for prediction in validation.expectations:
-        name = (
-            prediction.name
-            if len(prediction.name) <= LONGEST_NAME
-            else prediction.name[: LONGEST_NAME - 1] + "…"
-        )
+        name = truncate_with_ellipsis(prediction.name, LONGEST_NAME)
         real = [format_real_cell(prediction.real[column], prediction.measure) for column in columns]
         rows.append([name, format_simulated_cell(prediction), *real, WORDS[prediction.predicted]])
     head, *body = align_columns(rows)

@@ -165,35 +165,26 @@ def evaluate_predictions(
     """
     seconds = max((run.sample.history.end for run in runs), default=0.0)
     names = model.derive_expectation_names(scenario.expect)
-    measures = {
-        name: build_measure(expectation.check, scenario, seconds)
-        for name, expectation in zip(names, scenario.expect, strict=True)
-    }
-    deadlines = {
-        name: expectation.check.within / SECOND
-        for name, expectation in zip(names, scenario.expect, strict=True)
-        if isinstance(expectation.check, model.Converged) and expectation.check.within is not None
-    }
-    meanings = {
-        name: _describe_availability_value(expectation.check)
-        for name, expectation in zip(names, scenario.expect, strict=True)
-        if isinstance(expectation.check, model.Availability)
+    checks = {
+        name: expectation.check for name, expectation in zip(names, scenario.expect, strict=True)
     }
     # These are in a result only if they have failed.
     everything = [*samples, *(run.sample for run in runs)]
     implied = [
         name
         for name in ("begin", "deployed", "patch")
-        if name not in measures and any(name in sample.outcomes for sample in everything)
+        if name not in checks and any(name in sample.outcomes for sample in everything)
     ]
     found = []
-    for name, measure in (measures | dict.fromkeys(implied, Measure("", EXACT))).items():
+    for name in (*checks, *implied):
+        check = checks.get(name)
+        measure = Measure("", EXACT) if check is None else build_measure(check, scenario, seconds)
         absent = (
             ExpectationOutcome("pass")
             if name in implied
             else ExpectationOutcome("undecided", None, "not checked")
         )
-        deadline = deadlines.get(name, 0.0)
+        deadline = (check.within or 0) / SECOND if isinstance(check, model.Converged) else 0.0
         outcomes = [sample.outcomes.get(name, absent) for sample in samples]
         simulated = Cell(tuple(_raise_lower_bound(outcome, deadline) for outcome in outcomes))
         real: dict[RealColumn, Cell] = {}
@@ -207,7 +198,9 @@ def evaluate_predictions(
                 real[column] = _compare_real_runs_to_simulation(own, simulated, measure)
             elif column in failures:
                 real[column] = Cell(reason="no run")
-        found.append(Prediction(name, measure, simulated, real, meanings.get(name, "")))
+        found.append(
+            Prediction(name, measure, simulated, real, _describe_availability_value(check))
+        )
     return found
 
 
@@ -245,8 +238,10 @@ def _build_availability_measure(
     return Measure("s", WORK) if check.min is None else Measure("%", EXACT)
 
 
-def _describe_availability_value(check: model.Availability) -> str:
+def _describe_availability_value(check: model.Check | None) -> str:
     """Name the value that an availability check reports, which belongs to its last limit."""
+    if not isinstance(check, model.Availability):
+        return ""
     if check.latency is not None:
         return "a percentile of the latency"
     if check.failed_requests is not None:

@@ -22,6 +22,7 @@ from simswarm.live.compare.history import STOPPING
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.swarm.base.trace import committed, consensus, containers, faults, scenario
 from simswarm.swarm.base.trace.record import TraceRecord
+from simswarm.worlds.sim.machine.containers import KILLED
 
 Quantity = Literal["create", "start", "listen", "healthy", "stop", "exit", "boot"]
 Overlap = Literal["alone", "first", "queued"]
@@ -29,8 +30,6 @@ Overlap = Literal["alone", "first", "queued"]
 Milestone: TypeAlias = committed.TaskStateChanged | containers.ContainerRecord
 Milestones: TypeAlias = dict[str, Milestone]
 """The first record of each milestone of a task, such as `assigned` or `start`."""
-KILLED = 137
-"""The kinds of trace records from which spans are measured."""
 
 
 @dataclass(frozen=True)

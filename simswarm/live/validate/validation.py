@@ -147,8 +147,7 @@ def _expectation_to_json(prediction: Prediction) -> JsonObject:
         "simulated": {
             "low": low,
             "high": high,
-            **_bounds_to_json(prediction.simulated),
-            **_verdict_to_json(prediction.simulated),
+            **_outcomes_to_json(prediction.simulated),
         },
         **{column: _cell_to_json(prediction.real.get(column, Cell())) for column in REAL_COLUMNS},
         "predicted": prediction.predicted,
@@ -159,19 +158,11 @@ def _expectation_to_json(prediction: Prediction) -> JsonObject:
     }
 
 
-def _bounds_to_json(cell: Cell) -> JsonObject:
-    return {"lower_bounds": cell.lower_bounds} if cell.lower_bounds else {}
-
-
 def _cell_to_json(cell: Cell) -> JsonObject:
     evaluation = {"predicted": cell.predicted, "reason": cell.reason}
-    return {
-        "measured": cell.values,
-        **_bounds_to_json(cell),
-        **_verdict_to_json(cell),
-        **evaluation,
-    }
+    return {"measured": cell.values, **_outcomes_to_json(cell), **evaluation}
 
 
-def _verdict_to_json(cell: Cell) -> JsonObject:
-    return {"verdict": cell.verdict, "verdicts": dict(cell.verdicts)}
+def _outcomes_to_json(cell: Cell) -> JsonObject:
+    bounds = {"lower_bounds": cell.lower_bounds} if cell.lower_bounds else {}
+    return {**bounds, "verdict": cell.verdict, "verdicts": dict(cell.verdicts)}
