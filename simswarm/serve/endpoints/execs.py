@@ -10,11 +10,12 @@ from starlette.responses import Response
 from simswarm.docker.api.errors import ApiError
 from simswarm.serve.daemons import LocalContainer
 from simswarm.serve.endpoints.container_shells import build_container_shell
-from simswarm.serve.endpoints.containers import find_running_container, run_in_background
+from simswarm.serve.endpoints.containers import find_running_container
 from simswarm.serve.request import ApiRequest, Routes, json_response
 from simswarm.serve.streams import STDERR, STDOUT, Chunks, RawStream, frame
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import SECOND
+from simswarm.worlds.live.background import spawn
 from simswarm.worlds.sim.machine.containers import KILLED
 from simswarm.worlds.sim.machine.engine import SIMULATED_PID
 from simswarm.worlds.sim.machine.shell import Output, Shell, UnknownCommand
@@ -82,7 +83,7 @@ async def _start_exec(request: ApiRequest) -> Response:
         return RawStream(run_command, request.get_stream_media_type(tty=instance["Tty"]))
     no_input = asyncio.StreamReader()
     no_input.feed_eof()
-    run_in_background(_discard_output(run_command(no_input, is_detached=True)))
+    spawn(_discard_output(run_command(no_input, is_detached=True)))
     return Response()
 
 

@@ -13,7 +13,7 @@ from simswarm.docker.errors import format_rpc_error
 from simswarm.docker.units import format_log_time
 from simswarm.serve.daemons import LocalContainer
 from simswarm.serve.endpoints.container_views import find_container
-from simswarm.serve.endpoints.containers import forward_stdin, run_in_background
+from simswarm.serve.endpoints.containers import forward_stdin
 from simswarm.serve.endpoints.services import find_service, find_task
 from simswarm.serve.request import ApiRequest, Routes, SwarmRequest, SwarmRoutes
 from simswarm.serve.streams import (
@@ -31,6 +31,7 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.specs import TaskSpec
 from simswarm.swarm.wire.control import CallFailed
 from simswarm.swarm.wire.logs import LogLines, LogOptions, LogSelector, SubscribeLogs
+from simswarm.worlds.live.background import spawn
 
 
 def _parse_log_options(request: SwarmRequest, *, is_swarm_log: bool) -> LogOptions:
@@ -119,7 +120,7 @@ async def _attach_to_container(request: ApiRequest) -> Response:
 
     def stream_output(stdin: asyncio.StreamReader) -> Chunks:
         if request.parse_bool("stdin"):
-            run_in_background(forward_stdin(request, container, stdin))
+            spawn(forward_stdin(request, container, stdin))
         return _stream_container_logs(request, container, options, skipped)
 
     return RawStream(
