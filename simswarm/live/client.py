@@ -16,6 +16,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import NamedTuple
 
+from simswarm.live.hosts.fleet import Fleet
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model.traffic import Flow
@@ -64,6 +65,7 @@ class LiveClient:
     """The client that sends the requests of one traffic flow in a live run."""
 
     world: RealTimeWorld
+    fleet: Fleet
     view: ClusterView
     name: str
     flow: Flow
@@ -204,19 +206,13 @@ class LiveClient:
     # ── one request ──────────────────────────────────────────────────────────────────────────
 
     def _get_host_address(self, node: str) -> str:
-        assert self.world.fleet is not None, (
-            "sending requests requires nodes that run in Docker containers"
-        )
-        return self.world.fleet.hosts[node].address
+        return self.fleet.hosts[node].address
 
     def _send_to_guest_agent(
         self, node: str, command: SendRequest, on_result: Callable[[RequestResult], None]
     ) -> None:
-        assert self.world.fleet is not None, (
-            "sending requests requires nodes that run in Docker containers"
-        )
         self.world.add_result_callback(
-            self.world.fleet.hosts[node].ask(command, RequestResult), on_result
+            self.fleet.hosts[node].ask(command, RequestResult), on_result
         )
 
     def _send_request(
@@ -269,10 +265,7 @@ class LiveClient:
     def _find_unmeasured_reason(
         self, node: str, due: Instant, result: RequestResult, upstream: Upstream | None
     ) -> str:
-        assert self.world.fleet is not None, (
-            "sending requests requires nodes that run in Docker containers"
-        )
-        sent = self.world.fleet.hosts[node].machine.clock.convert_monotonic_time(result.sent)
+        sent = self.fleet.hosts[node].machine.clock.convert_monotonic_time(result.sent)
         if sent - due > LONGEST_DELAY:
             return TOO_SLOW
         is_refused = HTTPStatus.BAD_REQUEST <= result.status < HTTPStatus.INTERNAL_SERVER_ERROR

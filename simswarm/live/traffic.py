@@ -131,7 +131,7 @@ class LiveTraffic(TrafficRunner):
     ) -> Client:
         upstream = partial(self._choose_upstream, state)
         client = self._clients[state] = LiveClient(
-            self._live, self._view, state.name, state.flow, entropy, upstream, on_break
+            self._live, self._fleet, self._view, state.name, state.flow, entropy, upstream, on_break
         )
         client.balancer = self._create_balancer(state, entropy)
         return client

@@ -35,7 +35,6 @@ from simswarm.worlds.live.control import (
     ProcessConfig,
     Start,
     decode_report,
-    encode_config,
     encode_line,
 )
 from simswarm.worlds.live.node_process import STOPPED, TRACE_FAILED
@@ -110,7 +109,7 @@ def test_a_node_that_can_write_neither_trace_nor_log_says_so_and_ends(tmp_path: 
     address = str(tmp_path / "control")
     node = NodeConfig("w1", "w1", NodeRole.WORKER, ("m1",))
     config = ProcessConfig("x", node, str(tmp_path), address, "none", "normal")
-    (tmp_path / "config.json").write_bytes(encode_config(config))
+    (tmp_path / "config.json").write_bytes(encode_line(config))
     command = [
         sys.executable,
         "-m",
@@ -136,7 +135,7 @@ def test_a_node_that_is_stopped_exits_cleanly(tmp_path: Path, order: ControlComm
     address = str(tmp_path / "control")
     node = NodeConfig("w1", "w1", NodeRole.WORKER, ("m1",))
     config = ProcessConfig("x", node, str(tmp_path), address, "none", "normal")
-    (tmp_path / "config.json").write_bytes(encode_config(config))
+    (tmp_path / "config.json").write_bytes(encode_line(config))
     command = [
         sys.executable,
         "-m",

@@ -58,7 +58,6 @@ def test_written_records_are_read_back_in_order_and_with_their_types(tmp_path: P
     for one in seen:
         writer.add(RaftActivityEntry(7, one))
     assert reader.read() == []
-    assert writer.waiting
     writer.flush()
     assert reader.read() == [
         *[Observed(5, record) for record in records],

@@ -34,12 +34,13 @@ from simswarm.files.userfiles import remove_file
 from simswarm.live.api.forwarding import ForwardedResponse, fetch_engine_info, forward_and_decode
 from simswarm.live.api.node_request import ROUTES, NodeRequest, swarm_info
 from simswarm.live.api.ports import PortForwarder
-from simswarm.live.api.sockets import PORTS_PATH, connect_to_api, get_api_socket_path
+from simswarm.live.api.sockets import PORTS_PATH, get_api_socket_path
 from simswarm.live.containers import prepare_services
 from simswarm.live.hosts.engine_api import EngineAPI
 from simswarm.live.hosts.fleet import Fleet
 from simswarm.live.hosts.host import Host
 from simswarm.live.hosts.task_images import TaskImages
+from simswarm.live.supervisor.local_node import connect_to_socket
 from simswarm.live.supervisor.state import StateFolder, SwarmRecord
 from simswarm.serve.app import Headers, read_body, respond, split_api_version
 from simswarm.serve.daemons import ApiState
@@ -167,7 +168,8 @@ class LiveApi:
         if self._record.kind == "docker":
             api = EngineAPI(partial(host.open_channel, "engine"))
         else:
-            api = EngineAPI(partial(connect_to_api, get_api_socket_path(host.name)))
+            # The server connects to itself here, so the call must not block.
+            api = EngineAPI(partial(connect_to_socket, get_api_socket_path(host.name)))
         return list(await api.get(path))
 
     def _build_node_request(

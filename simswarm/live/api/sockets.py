@@ -13,7 +13,7 @@ from pathlib import Path
 from simswarm.files.userfiles import open_for_append
 from simswarm.live.api.ports import OpenPort
 from simswarm.live.hosts.engine_api import EngineAPI
-from simswarm.live.supervisor.local_node import SOCKET_PATH_LIMIT
+from simswarm.live.supervisor.local_node import SOCKET_PATH_LIMIT, connect_to_socket
 from simswarm.live.supervisor.processes import API_MODULE, find_api_processes, start_process
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import is_running, left_running, send_signal
@@ -68,20 +68,8 @@ def serve_api(folder: StateFolder, node: str, *, allow_privileges: bool) -> Path
 
 def fetch_open_ports(path: Path) -> list[OpenPort]:
     """Return the ports that the server with the socket `path` has opened on this machine."""
-    api = EngineAPI(partial(connect_to_api, path))
+    api = EngineAPI(partial(connect_to_socket, path))
     return [OpenPort(*fields) for fields in asyncio.run(api.get(PORTS_PATH))]
-
-
-def connect_to_api(path: Path) -> socket.socket:
-    """Return a connection to the socket of a node's Engine API.
-
-    Raises:
-        OSError: The server doesn't listen there.
-    """
-    with socket.socket(socket.AF_UNIX) as connection:
-        connection.setblocking(False)  # The server also calls this, and must not wait for itself.
-        connection.connect(str(path))
-        return socket.socket(fileno=connection.detach())
 
 
 def _ensure_api_server_running(folder: StateFolder, label: str, flag: str) -> int:

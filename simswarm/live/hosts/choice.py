@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
+from typing import Any
 
 from simswarm.live.hosts.plan import MachineRecord
 from simswarm.swarm.base.errors import Unavailable
@@ -36,12 +37,11 @@ def find_machines(on: Sequence[str]) -> tuple[MachineRecord, ...]:
     found: dict[tuple[str, str], MachineRecord] = {}
     for record in [parse_machine_entry(entry) for entry in on] or [parse_machine_entry("")]:
         try:
-            client = connect(dict(record.variables), CONNECT_SECONDS)
-            with contextlib.closing(client), translate_engine_errors():
+            with connect_to_engine(record) as client:
                 info = client.info()
         except Unavailable as error:
             hint = "" if on else ". To use a remote engine, pass its Docker context with --on"
-            raise Unavailable(f"{record.name}: {error.message}{hint}") from None
+            raise Unavailable(f"{error.message}{hint}") from None
         identity = info["ID"], info["Name"]  # The clones of a virtual machine have one id.
         if identity in found:
             raise Unavailable(
@@ -50,6 +50,17 @@ def find_machines(on: Sequence[str]) -> tuple[MachineRecord, ...]:
             )
         found[identity] = replace(record, engine_id=info["ID"], architecture=info["Architecture"])
     return tuple(found.values())
+
+
+@contextlib.contextmanager
+def connect_to_engine(machine: MachineRecord) -> Iterator[Any]:
+    """Yield a client for an engine, and raise its errors as `Unavailable`, with its name."""
+    try:
+        client = connect(dict(machine.variables), CONNECT_SECONDS)
+        with contextlib.closing(client), translate_engine_errors():
+            yield client
+    except Unavailable as error:
+        raise Unavailable(f"{machine.name}: {error.message}") from None
 
 
 def parse_machine_entry(entry: str) -> MachineRecord:

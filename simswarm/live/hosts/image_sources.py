@@ -9,17 +9,15 @@ Invariants:
 
 from __future__ import annotations
 
-import contextlib
 import socket
-from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import NamedTuple
 
 from docker import errors
 
-from simswarm.live.hosts.choice import CONNECT_SECONDS, parse_machine_entry
+from simswarm.live.hosts.choice import CONNECT_SECONDS, connect_to_engine, parse_machine_entry
 from simswarm.live.hosts.plan import MachineRecord, UnusableImage
 from simswarm.swarm.base.errors import Unavailable
-from simswarm.worlds.live.docker import connect, translate_engine_errors
 
 _NATIVE_ARCHITECTURES = {
     "x86_64": ("amd64", "386"),
@@ -75,17 +73,6 @@ def find_image(machines: Sequence[MachineRecord], name: str) -> SourceImage | No
     for machine in machines:
         _check_architecture(name, image, machine)
     return image
-
-
-@contextlib.contextmanager
-def connect_to_engine(machine: MachineRecord) -> Iterator[Any]:
-    """Yield a client for an engine, and raise its errors as `Unavailable`, with its name."""
-    try:
-        client = connect(dict(machine.variables), CONNECT_SECONDS)
-        with contextlib.closing(client), translate_engine_errors():
-            yield client
-    except Unavailable as error:
-        raise Unavailable(f"{machine.name}: {error.message}") from None
 
 
 def _find_local_engine(machines: Sequence[MachineRecord]) -> MachineRecord | None:

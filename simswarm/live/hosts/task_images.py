@@ -14,9 +14,10 @@ from collections.abc import Callable, Iterator, Sequence
 from types import NoneType
 from typing import NamedTuple
 
+from simswarm.live.hosts.choice import connect_to_engine
 from simswarm.live.hosts.fleet import START_SECONDS, Fleet
 from simswarm.live.hosts.host import Host
-from simswarm.live.hosts.image_sources import SourceImage, connect_to_engine, find_image
+from simswarm.live.hosts.image_sources import SourceImage, find_image
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.values import replace
 from simswarm.worlds.live.guest import commands

@@ -23,7 +23,7 @@ from simswarm.live.supervisor.state import StateFolder
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.live.control import ProcessConfig, Report, encode_config
+from simswarm.worlds.live.control import ProcessConfig, Report, encode_line
 from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.guest.boot import START_SECONDS, STATE
 from simswarm.worlds.live.guest.lan import GOSSIP_PORT, NODE_PORT
@@ -86,7 +86,7 @@ class HostedNode(LiveNode):
             (self._state.path / self.process_config.socket).with_name(KEY_FILE)
         )
         self._exit = self._final_trace_size = None
-        self._started = self._host.ask(commands.StartNode(encode_config(config), key), NoneType)
+        self._started = self._host.ask(commands.StartNode(encode_line(config), key), NoneType)
 
     async def _connect(self) -> socket.socket:
         while self._started is not None and not self._started.done():

@@ -23,7 +23,7 @@ from simswarm.live.supervisor.node import Ending, LiveNode
 from simswarm.live.supervisor.processes import NODE_MODULE, start_process
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import is_running, left_running, send_signal
-from simswarm.worlds.live.control import ProcessConfig, Report, encode_config
+from simswarm.worlds.live.control import ProcessConfig, Report, encode_line
 from simswarm.worlds.live.traces import Line, TraceReader
 
 _POLL_SECONDS = 0.02
@@ -48,7 +48,7 @@ class LocalNode(LiveNode):
         self._child: subprocess.Popen[bytes] | None = None
 
     def _start_process(self) -> None:
-        config_file = self._state.write_config(self.name, encode_config(self.process_config))
+        config_file = self._state.write_config(self.name, encode_line(self.process_config))
         remove_file(self._state.path / self.process_config.socket)
         self._state.note(starting=self.name, boot=self.boot_number)
         with open_for_append(self._state.node(self.name) / "log") as log:
@@ -63,7 +63,7 @@ class LocalNode(LiveNode):
     async def _connect(self) -> socket.socket:
         while True:
             with contextlib.suppress(OSError):
-                return _connect_to(self._state.path / self.process_config.socket)
+                return connect_to_socket(self._state.path / self.process_config.socket)
             await asyncio.sleep(_POLL_SECONDS)
 
     def _kill_process(self, lose: str, containers: str) -> None:
@@ -120,7 +120,7 @@ class LocalNode(LiveNode):
             left_running.append(self._child)
 
 
-def _connect_to(path: Path) -> socket.socket:
+def connect_to_socket(path: Path) -> socket.socket:
     """Open a non-blocking connection to a Unix socket, working around the path length limit.
 
     Raises:

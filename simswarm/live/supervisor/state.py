@@ -251,14 +251,9 @@ class StateFolder:
         folder.mkdir(exist_ok=True)
         return folder
 
-    def config_file(self, name: str) -> Path:
-        """Return the path of a node's configuration file."""
-        return self._get_node_directory(name) / "config.json"
-
     def write_config(self, name: str, content: bytes) -> Path:
         """Write a node's configuration if it has changed; return its path."""
-        self.node(name)
-        path = self.config_file(name)
+        path = self.node(name) / "config.json"
         if not path.exists() or path.read_bytes() != content:
             write_file(path, content, private=True, durable=True)
         return path

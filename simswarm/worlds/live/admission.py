@@ -128,9 +128,6 @@ class Group:
         self._limit = limit
         self._pending: dict[PendingConnection, None] = {}
 
-    def __len__(self) -> int:
-        return len(self._pending)
-
     def __iter__(self) -> Iterator[PendingConnection]:
         return iter(self._pending)
 

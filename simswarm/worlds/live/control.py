@@ -148,8 +148,8 @@ _report_decoder: msgspec.json.Decoder[Report] = msgspec.json.Decoder(Report)
 _config_decoder = msgspec.json.Decoder(ProcessConfig)
 
 
-def encode_line(message: ControlCommand | Report) -> bytes:
-    """Serialize a message as one line of JSON."""
+def encode_line(message: ControlCommand | Report | ProcessConfig) -> bytes:
+    """Serialize a message or a configuration as one line of JSON."""
     return _encode(message) + b"\n"
 
 
@@ -169,11 +169,6 @@ def decode_report(text: bytes) -> Report:
         RemoteProtocolError: The message is malformed or from another version.
     """
     return _decode_message(_report_decoder, text, "a report")
-
-
-def encode_config(config: ProcessConfig) -> bytes:
-    """Encode a process configuration for its file."""
-    return _encode(config) + b"\n"
 
 
 def decode_config(text: bytes) -> ProcessConfig:

@@ -197,7 +197,8 @@ class DockerEngine(QueuedEngine):
 
     def __init__(self, client: Any, swarm: str, node: str) -> None:
         super().__init__()
-        self._client = client
+        self.client = client
+        """The Docker SDK client."""
         self._swarm = swarm
         self._node = node
         self._allows_privileges = False
@@ -207,27 +208,17 @@ class DockerEngine(QueuedEngine):
         self._starting: dict[str, asyncio.Future[EngineOutcome]] = {}
         self._containers_with_reported_exit: set[str] = set()
         self._cpus: int = 0
-        self._networks_of: Callable[[str], Awaitable[ContainerNetworks]] = (
+        self.networks_of: Callable[[str], Awaitable[ContainerNetworks]] = (
             _get_empty_container_networks
         )
-
-    @property
-    def client(self) -> Any:
-        """The Docker SDK client."""
-        return self._client
-
-    def set_networks_callback(
-        self, networks_of: Callable[[str], Awaitable[ContainerNetworks]]
-    ) -> None:
-        """Set the callback that waits for a task's networks to be ready and returns them."""
-        self._networks_of = networks_of
+        """A callback that waits for a task's networks to be ready and returns them."""
 
     async def open(self, sink: EngineSink) -> None:
         """Connect to the engine and start to read its events."""
         await super().open(sink)
-        info = await self._call_in_thread(self._client.info)
+        info = await self._call_in_thread(self.client.info)
         self._cpus = info["NCPU"]
-        self._stream = _EventStream(self._client, build_label_filter(self._swarm, self._node))
+        self._stream = _EventStream(self.client, build_label_filter(self._swarm, self._node))
         self._stream.begin(asyncio.get_running_loop(), self._on_event)
 
     def allow_privileges(self, *, allowed: bool) -> None:
@@ -273,7 +264,7 @@ class DockerEngine(QueuedEngine):
 
     async def _pull_image(self, image: str) -> EngineOutcome:
         try:
-            await self._call_in_thread(self._client.inspect_image, image)
+            await self._call_in_thread(self.client.inspect_image, image)
         except errors.ImageNotFound:
             return Failed(f"No such image: {image}", missing=True)
         return Done()
@@ -292,8 +283,8 @@ class DockerEngine(QueuedEngine):
             ]
         except (Unavailable, OSError) as error:
             return Failed(f"can't write the container's secrets and configs: {error}")
-        networks = await self._networks_of(config.task)
-        host = self._client.create_host_config(
+        networks = await self.networks_of(config.task)
+        host = self.client.create_host_config(
             mounts=[*map(mount, config.mounts), *mounts] or None,
             log_config=log_config(config),
             **build_host_options(networks.with_node_dns_server(config.options)),
@@ -303,7 +294,7 @@ class DockerEngine(QueuedEngine):
         )
         try:
             created = await self._call_in_thread(
-                self._client.create_container,
+                self.client.create_container,
                 image=config.image,
                 name=config.name,
                 entrypoint=list(config.command) or None,
@@ -319,7 +310,7 @@ class DockerEngine(QueuedEngine):
                 stop_signal=config.stop_signal or None,
                 use_config_proxy=False,  # The user's proxy settings may contain a password.
                 host_config=host,
-                **networks.build_create_arguments(self._client),
+                **networks.build_create_arguments(self.client),
             )
         except errors.ImageNotFound:
             return Failed(f"No such image: {config.image}", missing=True)
@@ -336,7 +327,7 @@ class DockerEngine(QueuedEngine):
 
         Such a container exists if the node crashed after creating it, but before recording that.
         """
-        details = await self._call_in_thread(self._client.inspect_container, config.name)
+        details = await self._call_in_thread(self.client.inspect_container, config.name)
         labels = details["Config"]["Labels"]
         is_own = labels.get(SWARM) == self._swarm and labels.get(NODE) == self._node
         if is_own and labels.get(TASK) == config.task:
@@ -355,13 +346,13 @@ class DockerEngine(QueuedEngine):
                 list(self._files.write(task, files))  # The files are mounted at start.
             except (Unavailable, OSError) as error:
                 return Failed(f"can't write the container's secrets and configs: {error}")
-            networks = await self._networks_of(task)
-            await self._call_in_thread(networks.connect_remaining_networks, self._client, container)
+            networks = await self.networks_of(task)
+            await self._call_in_thread(networks.connect_remaining_networks, self.client, container)
         health_result: asyncio.Future[EngineOutcome] = asyncio.get_running_loop().create_future()
         self._starting[container] = health_result
         try:
             try:
-                await self._call_in_thread(self._client.start, container)
+                await self._call_in_thread(self.client.start, container)
             except errors.APIError as error:
                 return await self._build_start_failure(container, error)
             state = await self._inspect_container_state(container)
@@ -376,7 +367,7 @@ class DockerEngine(QueuedEngine):
             del self._starting[container]
 
     async def _inspect_container_state(self, container: str) -> dict[str, Any]:
-        details = await self._call_in_thread(self._client.inspect_container, container)
+        details = await self._call_in_thread(self.client.inspect_container, container)
         state: dict[str, Any] = details["State"]
         return state
 
@@ -386,7 +377,7 @@ class DockerEngine(QueuedEngine):
 
     async def _stop_container(self, container: str, task: str, grace: Duration) -> EngineOutcome:
         seconds = -(-grace // SECOND)
-        await self._call_in_thread(self._client.stop, container, timeout=seconds)
+        await self._call_in_thread(self.client.stop, container, timeout=seconds)
         if container not in self._containers_with_reported_exit:
             # Events use another connection, so the response can overtake the `die` event (I4).
             state = await self._inspect_container_state(container)
@@ -396,7 +387,7 @@ class DockerEngine(QueuedEngine):
 
     async def _remove_container(self, container: str, task: str) -> EngineOutcome:
         try:
-            await self._call_in_thread(self._client.remove_container, container, v=True, force=True)
+            await self._call_in_thread(self.client.remove_container, container, v=True, force=True)
         except errors.APIError as error:
             if error.status_code != 409:  # 409: it is being removed already.
                 raise
@@ -405,18 +396,18 @@ class DockerEngine(QueuedEngine):
 
     async def _list_containers(self) -> EngineOutcome:
         filters = build_label_filter(self._swarm, self._node)
-        listed = await self._call_in_thread(self._client.containers, all=True, filters=filters)
+        listed = await self._call_in_thread(self.client.containers, all=True, filters=filters)
         infos = []
         for entry in listed:
             with contextlib.suppress(errors.NotFound):
-                details = await self._call_in_thread(self._client.inspect_container, entry["Id"])
+                details = await self._call_in_thread(self.client.inspect_container, entry["Id"])
                 infos.append(_parse_container_info(details))
         return Done(containers=tuple(sorted(infos, key=lambda info: info.container)))
 
     async def _fetch_log(self, command: ReadLog) -> tuple[list[LogLine], bool]:
         """Return a container's log lines, and whether it had exited before they were read."""
         state = await self._inspect_container_state(command.container)
-        lines: list[LogLine] = await self._call_in_thread(fetch_log_lines, self._client, command)
+        lines: list[LogLine] = await self._call_in_thread(fetch_log_lines, self.client, command)
         return lines, state["Status"] in ("exited", "dead")
 
     # ── events ───────────────────────────────────────────────────────────────────────────────
@@ -476,7 +467,7 @@ class DockerEngine(QueuedEngine):
     async def _build_labels(self, config: ContainerConfig) -> dict[str, str]:
         test = config.health.test if config.health else ()
         if not test:
-            image = await self._call_in_thread(self._client.inspect_image, config.image)
+            image = await self._call_in_thread(self.client.inspect_image, config.image)
             test = tuple((image["Config"].get("Healthcheck") or {}).get("Test") or ())
         return {
             SWARM: self._swarm,

@@ -91,11 +91,6 @@ class TraceWriter:
         """Add a line; the next `flush` writes it."""
         self._lines.append(_encode(line))
 
-    @property
-    def waiting(self) -> bool:
-        """True if there are unflushed lines."""
-        return bool(self._lines)
-
     def flush(self) -> None:
         """Write the lines added since the last call."""
         if self._lines:

@@ -172,7 +172,7 @@ class Transport:
                 if self._gossip_port:
                     gossip = opened.enter_context(_create_listening_socket(host, self._gossip_port))
                 self._datagrams, _ = await loop.create_datagram_endpoint(
-                    self._create_datagram_protocol, local_addr=(host, chosen)
+                    lambda: _DatagramProtocol(self._on_datagram), local_addr=(host, chosen)
                 )
                 opened.pop_all()
                 self._admission.listen(members, self._serve_member_connection)
@@ -184,9 +184,6 @@ class Transport:
         raise Unavailable(
             f"{self.name} found no free port on {host}" + (f" ({port})" if port else "")
         )
-
-    def _create_datagram_protocol(self) -> _DatagramProtocol:
-        return _DatagramProtocol(self._on_datagram)
 
     def update_endpoints(self, endpoints: Mapping[Address, Endpoint]) -> None:
         """Store the addresses of peers; reconnect to peers that have moved."""
@@ -247,7 +244,7 @@ class Transport:
 
     def _create_carrier(self, target: Address, channel: Channel) -> FrameCarrier:
         if target == self.name:
-            return _LoopbackCarrier(self, channel, self._receiver)
+            return _LoopbackCarrier(self, channel)
         if target in self._joiners:
             return _JoinerCarrier(self._joiners[target])
         if channel is Channel.GOSSIP_STREAM:
@@ -449,16 +446,12 @@ class Transport:
     def _on_datagram(self, data: bytes) -> None:
         with contextlib.suppress(RemoteProtocolError):
             sender, frame = decode_datagram(data, self._key)
-            if self._closed:
-                return
             if sender.channel is Channel.GOSSIP and self._gossip_port:
                 # Any holder of the key could present this chain, so it is trusted only for gossip.
                 if self.tls.trust and peek_tag(frame) in _GOSSIP:
-                    self._receiver.on_frame_received(
-                        sender.name, Channel.GOSSIP, frame, sender.chain
-                    )
+                    self.deliver_frame(sender.name, Channel.GOSSIP, frame, sender.chain)
             else:
-                self._receiver.on_frame_received(sender.name, Channel.DATAGRAM, frame, b"")
+                self.deliver_frame(sender.name, Channel.DATAGRAM, frame, b"")
 
     async def close(self) -> None:
         """Close all connections; nothing is reported afterwards."""
@@ -576,15 +569,14 @@ class _JoinerCarrier:
 class _LoopbackCarrier:
     """Delivers the frames that a node sends to itself, without using a socket."""
 
-    def __init__(self, transport: Transport, channel: Channel, receiver: Receiver) -> None:
+    def __init__(self, transport: Transport, channel: Channel) -> None:
         self._transport = transport
         self._channel = channel
-        self._receiver = receiver
 
     async def send_frame(self, frame: bytes) -> None:
         """Deliver a frame to this node itself, after the step that sent the frame has finished."""
         own = self._transport
-        self._receiver.on_frame_received(own.name, self._channel, frame, own.tls.chain)
+        own.deliver_frame(own.name, self._channel, frame, own.tls.chain)
 
     def finish(self) -> None:
         """Do nothing: there is no connection."""
