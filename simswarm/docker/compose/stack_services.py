@@ -399,15 +399,14 @@ class _ServiceConverter:
         deploy = self._service.deploy
         for number, mount in enumerate(self._service.volumes):
             if mount.type == "image":
-                self._refuse_enum_value("invalid MountType: {}", mount.type, "volumes", number)
+                self._refuse(f"invalid MountType: {go_quote(mount.type)}", "volumes", number)
             value = "" if mount.bind is None else mount.bind.propagation
             if value and value.lower() not in PROPAGATIONS:
-                self._refuse_enum_value("invalid MountPropagation: {}", value, "volumes", number)
+                self._refuse(f"invalid MountPropagation: {go_quote(value)}", "volumes", number)
         conditions = ("", *map(dashed_enum_name, specs.RestartCondition))
         if restart is not None and restart.condition not in conditions:
-            self._refuse_enum_value(
-                "invalid RestartCondition: {}", restart.condition, "deploy", "restart_policy"
-            )
+            message = f"invalid RestartCondition: {go_quote(restart.condition)}"
+            self._refuse(message, "deploy", "restart_policy")
         for key, update in (
             ("update_config", deploy.update_config),
             ("rollback_config", deploy.rollback_config),
@@ -419,17 +418,13 @@ class _ServiceConverter:
                 ("order", update.order, specs.UpdateOrder),
             ):
                 if value not in ("", *map(dashed_enum_name, enum_type)):
-                    self._refuse_enum_value(
-                        f"unrecognized update {setting} {value}", "", "deploy", key
-                    )
+                    self._refuse(f"unrecognized update {setting} {value}", "deploy", key)
         if deploy.endpoint_mode.lower() not in ("", "vip", "dnsrr"):
             value = deploy.endpoint_mode.lower()
-            self._refuse_enum_value("invalid resolution mode: {}", value, "deploy", "endpoint_mode")
+            self._refuse(f"invalid resolution mode: {go_quote(value)}", "deploy", "endpoint_mode")
 
-    def _refuse_enum_value(self, message: str, word: str, *subpath: str | int) -> None:
-        raise InvalidEnumValue(
-            message.format(go_quote(word)), ("services", self._service.name, *subpath)
-        )
+    def _refuse(self, message: str, *subpath: str | int) -> None:
+        raise InvalidEnumValue(message, ("services", self._service.name, *subpath))
 
 
 _INCOMPATIBLE_OPTIONS: Mapping[str, tuple[str, ...]] = {

@@ -95,3 +95,9 @@ def test_files_are_merged():
     found = swarm(web=WEB, more=more).run("stack deploy -d -c web.yml -c more.yml st")
     assert found["objects"]["service st_web"]["Mode"] == {"Replicated": {"Replicas": 5}}
     assert "service st_api" in found["objects"]
+
+
+def test_a_refused_value_may_contain_braces():
+    wrong = "services: {a: {image: a, deploy: {update_config: {failure_action: '{x}'}}}}"
+    found = swarm(wrong=wrong).run("stack deploy -d -c wrong.yml st")
+    assert found["stderr"].endswith("unrecognized update failure action {x}")
