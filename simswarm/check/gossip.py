@@ -16,11 +16,10 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
 
-from simswarm.check.invariant import Announce, Invariant, stop_invariants
+from simswarm.check.invariant import Invariant, stop_invariants
 from simswarm.swarm.base.effects import Channel, Deliver, Effect, Input, Observe, Send
 from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace.nodes import MessageMalformed, MessageRefused
-from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.gossip.agent import GossipAgent, Packet, StateExchange
 from simswarm.swarm.gossip.discovery import ServiceDiscovery
@@ -43,7 +42,7 @@ from simswarm.swarm.model.versions import get_version_rules
 from simswarm.swarm.node.networks import ENDPOINTS
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.wire import codec
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 
 MAX_CHECKED_NODES = 8
 PRECEDENCE = "newer news of a member wins"
@@ -104,32 +103,21 @@ class _TrackedNode:
     """For each entry, the number of ticks at which its current version was gossiped."""
 
 
-class GossipMonitor:
+class GossipMonitor(Observer):
     """Simulation observer that checks the gossip protocol's invariants after each node step."""
 
-    def __init__(
-        self, clock: Callable[[], Instant], world_time: Callable[[], Instant], announce: Announce
-    ) -> None:
+    def __init__(self, clock: Callable[[], Instant], world_time: Callable[[], Instant]) -> None:
         """Create the gossip invariants.
 
         Args:
             clock: Returns the time since the swarm became ready.
             world_time: Returns the time of the simulation kernel.
-            announce: Called for every recorded violation.
         """
         names = (PRECEDENCE, REFUTATION, SUSPICION, PEERS, NEWEST, TOMBSTONES, HIDDEN, RETRANSMITS)
         self._rules = {name: Invariant(name, clock) for name in names}
         self.invariants = tuple(self._rules.values())
-        for invariant in self.invariants:
-            invariant.announce = announce
         self._world_time = world_time
         self._nodes: dict[str, _TrackedNode] = {}
-
-    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Do nothing: a new gossip agent is detected at its first step."""
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Do nothing: these invariants don't use trace records."""
 
     def on_crash(self, host: Host) -> None:
         """Discard the tracked state of a crashed node."""

@@ -23,11 +23,10 @@ from simswarm.hunt.raft.kv_state_machine import (
 from simswarm.hunt.raft.violations import InvariantViolated
 from simswarm.hunt.register_commands import decode_command
 from simswarm.swarm.base.effects import Call, Deliver, Effect, Input, Reply, Write
-from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 
 
-class SharingChecker:
+class SharingChecker(Observer):
     """Detects shared state by checking that a member returns only values it could have received."""
 
     def __init__(self) -> None:
@@ -70,12 +69,6 @@ class SharingChecker:
                 self._on_disk[name] = self._in_memory[name]
             elif isinstance(effect, Reply):
                 self._check_reply(name, effect)
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Ignore trace records."""
-
-    def on_crash(self, host: Host) -> None:
-        """Ignore crashes; a member's state is reset when it boots again."""
 
     def _on_call(self, name: str, call: Call) -> None:
         command = decode_command(frame_to_entry_data(call.frame))

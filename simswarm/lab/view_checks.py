@@ -27,8 +27,7 @@ from simswarm.lab.arguments import LabError
 from simswarm.lab.hosting import Group
 from simswarm.lab.vocabulary import View
 from simswarm.swarm.base.effects import Deliver, Effect, Input, Send, Write, WriteMode
-from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 from simswarm.worlds.sim.world import SimulatedWorld
 
 ENDLESS = "no endless loop"
@@ -36,7 +35,7 @@ STEPS_PER_CALL = 20
 EMPTY_VIEW = View(0, False, [], 0)
 
 
-class ViewChecker:
+class ViewChecker(Observer):
     """Checks each node's reported state for Raft safety violations, and detects livelocks."""
 
     def __init__(self, world: SimulatedWorld, step_limit: int, ignore: Collection[str]) -> None:
@@ -97,12 +96,6 @@ class ViewChecker:
         elif type(given) is Deliver and host.name not in self._writers:
             self._maybe_stale.add(host.name)  # it may keep its log only in memory
         self._check_view(host)
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Ignore trace records."""
-
-    def on_crash(self, host: Host) -> None:
-        """Ignore crashes; a member's state is reset when it boots again."""
 
     def get_commit_index(self, name: str) -> int:
         """Return a member's last known commit index."""

@@ -7,7 +7,6 @@ observer follows one probe at a time. It never modifies the simulation.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from itertools import count
 from typing import Literal
@@ -16,11 +15,10 @@ from simswarm.play.raft_history import HISTORY_LIMIT, MESSAGE_WINDOW, Fate, list
 from simswarm.swarm.base.effects import Channel, Deliver, Effect, Input, Send
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace.messages import FrameDelivered, FrameRecord, FrameSent
-from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.gossip.agent import Packet, Part
 from simswarm.swarm.gossip.probe import Ack, IndirectPing, Nack, Ping
 from simswarm.swarm.wire import codec
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 from simswarm.worlds.sim.network.streams import Flow
 from simswarm.worlds.sim.world import SimulatedWorld
 
@@ -52,7 +50,7 @@ class Probe:
     messages: tuple[PingMessage, ...] = ()
 
 
-class GossipHistory:
+class GossipHistory(Observer):
     """An observer of the pings and acks between the nodes of a world."""
 
     def __init__(self) -> None:
@@ -89,19 +87,10 @@ class GossipHistory:
             for message in list_newer(self._messages, after + self._world.origin)
         ]
 
-    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Ignore boots."""
-
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         for effect in effects:
             if type(effect) is Send and effect.channel in _CHANNELS:
                 self._on_send(host.name, effect, input)
-
-    def on_crash(self, host: Host) -> None:
-        """Ignore crashes."""
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Ignore records."""
 
     def _on_send(self, source: str, send: Send, cause: Input) -> None:
         words: tuple[MessageKind, str]

@@ -17,14 +17,13 @@ from simswarm.play.raft_entries import describe_entry
 from simswarm.swarm.base.effects import Channel, Effect, Input
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace.messages import FrameDelivered, FrameRecord, FrameSent
-from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.manager.replica import Replica
 from simswarm.swarm.node import Node
 from simswarm.swarm.raft import Entry
 from simswarm.swarm.raft import messages as raft
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import SnapshotChunk
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 from simswarm.worlds.sim.network.streams import Flow
 from simswarm.worlds.sim.world import SimulatedWorld
 
@@ -88,7 +87,7 @@ class RaftMoment:
     messages: list[Message]
 
 
-class RaftHistory:
+class RaftHistory(Observer):
     """An observer of the Raft members of a world, and of the messages between them."""
 
     def __init__(self) -> None:
@@ -142,12 +141,6 @@ class RaftHistory:
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         self._record_state(host)
-
-    def on_crash(self, host: Host) -> None:
-        """Keep the last state."""
-
-    def on_record(self, record: TraceRecord) -> None:
-        """Ignore records."""
 
     def _record_state(self, host: Host) -> None:
         manager = host.node.manager if isinstance(host.node, Node) else None

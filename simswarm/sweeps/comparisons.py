@@ -15,8 +15,9 @@ from simswarm.report.plots.grid import Square, plot_grid
 from simswarm.report.plots.sample import format_number
 from simswarm.report.plots.tradeoff import Point, plot_tradeoff
 from simswarm.runner.results.journal import Row
+from simswarm.swarm.base.words import join_names
 from simswarm.sweeps.axes import Axis
-from simswarm.sweeps.labels import join_alternatives, list_values, name_settings
+from simswarm.sweeps.labels import list_values, name_settings
 from simswarm.sweeps.sweep import sample
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def describe_passing_values(rows: Sequence[Row], paths: Sequence[str]) -> str | 
     for path in varied:
         unsafe = set(list_values(others, path))
         if safe := [value for value in list_values(rows, path) if value not in unsafe]:
-            answers.append(f"{path}={join_alternatives(safe)}")
+            answers.append(f"{path}={join_names(safe, 'or')}")
     if not answers:
         return "no single value is enough for every run to pass"
     return f"every run passes with {'; also with '.join(answers)}"

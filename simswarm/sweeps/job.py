@@ -229,9 +229,9 @@ def split_runs(
     finished_runs: Container[tuple[int, int]],
     batch_size: int,
 ) -> Iterator[tuple[int, tuple[int, ...]]]:
-    """Yield the remaining runs as (cell index, seeds) batches of at most `size` seeds.
+    """Yield the remaining runs as (cell index, seeds) batches of at most `batch_size` seeds.
 
-    `done` contains the finished (cell, seed) pairs. Cells are served round-robin, so that an
+    `finished_runs` contains (cell, seed) pairs. Cells are served round-robin, so that an
     interrupted sweep has results for every cell.
     """
     left = [

@@ -7,6 +7,7 @@ from math import prod
 
 from simswarm.report.plots.figure import COLOURS, DASHES, LineStyles
 from simswarm.runner.results.journal import Row
+from simswarm.swarm.base.words import join_names
 
 MAX_CELLS_NAMED = 8
 MIN_NAME_LENGTH = 4
@@ -39,11 +40,6 @@ def list_values(rows: Iterable[Row], path: str) -> list[str]:
     return list(dict.fromkeys(str(row[path]) for row in rows))
 
 
-def join_alternatives(values: Sequence[str]) -> str:
-    """Return a list such as `1, 2 or 3`."""
-    return " or ".join(filter(None, (", ".join(values[:-1]), values[-1])))
-
-
 def describe_cells(cells: Sequence[Row], all_cells: Sequence[Row], names: Mapping[str, str]) -> str:
     """Return the words for some cells, such as `with workers=0 or 1`, or `of every cell`.
 
@@ -57,7 +53,7 @@ def describe_cells(cells: Sequence[Row], all_cells: Sequence[Row], names: Mappin
     values = {path: list_values(cells, path) for path in names}
     if len(cells) > 1 and len(cells) == prod(map(len, values.values())):
         limited = (path for path in names if values[path] != list_values(all_cells, path))
-        settings = (f"{names[path]}={join_alternatives(values[path])}" for path in limited)
+        settings = (f"{names[path]}={join_names(values[path], 'or')}" for path in limited)
         return f"of each cell with {' and '.join(settings)}"
     labels = [", ".join(f"{names[path]}={cell[path]}" for path in names) for cell in cells]
     if len(labels) > MAX_CELLS_NAMED + 1:

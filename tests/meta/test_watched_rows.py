@@ -18,7 +18,7 @@ def test_every_rule_is_listed_with_invariants_that_exist():
 
 def test_the_page_has_a_row_for_each_invariant_and_marks_those_of_simulations():
     monitor = Monitor(lambda: 0, lambda *_: None)
-    monitor.add_invariants(GossipMonitor(lambda: 0, lambda: 0, lambda *_: None).invariants)
+    monitor.add_invariants(GossipMonitor(lambda: 0, lambda: 0).invariants)
     expected = {
         invariant.name + " *" * (invariant in monitor.simulation_only_invariants)
         for invariant in monitor.invariants

@@ -18,7 +18,6 @@ from typing import Any
 from simswarm.docker.addresses import NodeAddresses
 from simswarm.docker.api.object_json import (
     cluster_spec_to_json,
-    labels_to_dict,
     node_to_json,
     omit_empty,
     secret_or_config_to_json,
@@ -284,7 +283,7 @@ def _network(spec: NetworkSpec) -> JsonMapping:
         "Driver": spec.driver_name,
         "IPAM": {
             "Driver": source.name or "default",
-            "Options": labels_to_dict(source.options),
+            "Options": dict(source.options),
             "Config": [
                 omit_empty(Subnet=subnet.subnet, IPRange=subnet.range, Gateway=subnet.gateway)
                 for subnet in plan.subnets
@@ -294,8 +293,8 @@ def _network(spec: NetworkSpec) -> JsonMapping:
         "Attachable": spec.attachable,
         "Ingress": spec.ingress,
         "EnableIPv6": spec.ipv6,
-        "Options": labels_to_dict(spec.driver.options) if spec.driver is not None else {},
-        "Labels": {} if spec.config_from else labels_to_dict(spec.labels),
+        "Options": dict(spec.driver.options) if spec.driver is not None else {},
+        "Labels": {} if spec.config_from else dict(spec.labels),
         **omit_empty(ConfigFrom=omit_empty(Network=spec.config_from)),
     }
 

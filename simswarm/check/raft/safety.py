@@ -134,11 +134,6 @@ class RaftSafety:
         return len(self._lost)
 
     @property
-    def committed_count(self) -> int:
-        """The number of entries that have been committed."""
-        return len(self._committed)
-
-    @property
     def diverged_at(self) -> Instant | None:
         """The time from which the managers disagree on the committed log, or None if they agree."""
         violations = [*self.completeness.violations, *self.machines.violations]

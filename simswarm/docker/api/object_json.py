@@ -82,11 +82,6 @@ def omit_empty(**fields: Any) -> JsonObject:
     }
 
 
-def labels_to_dict(labels: Labels) -> dict[str, str]:
-    """Convert labels from key-value pairs to a dictionary."""
-    return dict(labels)
-
-
 def network_to_json(network: Network) -> JsonObject:
     """Convert a network to API JSON. Its driver and addresses are empty until allocation."""
     spec = network.spec
@@ -103,7 +98,7 @@ def network_to_json(network: Network) -> JsonObject:
         "EnableIPv6": spec.ipv6,
         "IPAM": {
             "Driver": "" if ipam_driver is None else ipam_driver.name,
-            "Options": {**labels_to_dict(ipam_driver.options), SERIAL: "true"}
+            "Options": {**dict(ipam_driver.options), SERIAL: "true"}
             if ipam_driver is not None and ipam_driver.options
             else None,
             "Config": None if ipam is None else subnets,
@@ -120,7 +115,7 @@ def network_to_json(network: Network) -> JsonObject:
 
 
 def _driver_options_to_json(pairs: Labels) -> JsonObject | None:
-    return labels_to_dict(pairs) or None
+    return dict(pairs) or None
 
 
 def _subnet_to_json(subnet: Subnet) -> JsonObject:
@@ -140,7 +135,7 @@ def node_to_json(
     result = metadata_to_json(node.id, node.meta, convert)
     result["Spec"] = {
         **omit_empty(Name=spec.name if node.name != spec.name else ""),
-        "Labels": labels_to_dict(spec.labels),
+        "Labels": dict(spec.labels),
         "Role": enum_name(spec.role),
         "Availability": enum_name(spec.availability),
     }
@@ -167,7 +162,7 @@ def _node_description_to_json(description: NodeDescription) -> JsonObject:
         "Resources": resources_to_json(description.resources),
         "Engine": omit_empty(
             EngineVersion=description.engine_version,
-            Labels=labels_to_dict(description.engine_labels),
+            Labels=dict(description.engine_labels),
             Plugins=[{"Type": kind, "Name": name} for kind, name in description.plugins],
         ),
         "TLSInfo": tls_info_to_json(description.tls),
@@ -216,7 +211,7 @@ def secret_or_config_to_json(item: SecretOrConfig) -> JsonObject:
     """Convert a secret or config to API JSON. The data is included only for configs."""
     spec = item.spec
     result = metadata_to_json(item.id, item.meta)
-    result["Spec"] = {"Name": spec.name, "Labels": labels_to_dict(spec.labels)}
+    result["Spec"] = {"Name": spec.name, "Labels": dict(spec.labels)}
     if isinstance(item, Config):
         result["Spec"]["Data"] = base64.b64encode(spec.data).decode()
     result["Spec"] |= omit_empty(Driver={"Name": spec.driver} if spec.driver else {})
@@ -275,10 +270,10 @@ def volume_to_json(volume: Volume) -> JsonObject:
         },
         "CreatedAt": format_go_time(format_api_timestamp(volume.meta.created_at)),
         "Driver": driver.name,
-        "Labels": labels_to_dict(spec.labels) or None,
+        "Labels": dict(spec.labels) or None,
         "Mountpoint": "",
         "Name": spec.name,
-        "Options": labels_to_dict(driver.options) or None,
+        "Options": dict(driver.options) or None,
         "Scope": "global",
     }
 
@@ -310,4 +305,4 @@ def _volume_info_to_json(id: str, accessible: Sequence[Topology]) -> JsonObject:
 
 
 def _topologies_to_json(topologies: Sequence[Topology]) -> list[JsonObject]:
-    return [{"Segments": labels_to_dict(topology)} for topology in topologies]
+    return [{"Segments": dict(topology)} for topology in topologies]

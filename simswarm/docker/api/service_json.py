@@ -14,7 +14,6 @@ from simswarm.docker.api.object_json import (
     dashed_enum_name,
     enum_name,
     generic_resource_to_json,
-    labels_to_dict,
     metadata_to_json,
     omit_empty,
     resources_to_json,
@@ -116,7 +115,7 @@ def service_spec_to_json(spec: ServiceSpec) -> JsonObject:
     """Convert a service spec to API JSON."""
     result: JsonObject = {
         "Name": spec.name,
-        "Labels": labels_to_dict(spec.labels),
+        "Labels": dict(spec.labels),
         "TaskTemplate": {**task_spec_to_json(spec.task), "Runtime": spec.task.runtime.kind},
         "Mode": _service_mode_to_json(spec.mode),
     }
@@ -149,7 +148,7 @@ def task_spec_to_json(task: TaskSpec) -> JsonObject:
     result["Placement"] = _placement_to_json(task.placement)
     if task.networks:
         result["Networks"] = [network_reference_to_json(network) for network in task.networks]
-    options = labels_to_dict(task.container.options.log_options)
+    options = dict(task.container.options.log_options)
     if task.log_driver or options:
         result["LogDriver"] = {"Name": task.log_driver, **omit_empty(Options=options)}
     result["ForceUpdate"] = task.force_update
@@ -172,7 +171,7 @@ def _container_to_json(container: ContainerSpec) -> JsonObject:
     options = container.options
     result: JsonObject = {"Image": container.image}
     result |= omit_empty(
-        Labels=labels_to_dict(container.labels),
+        Labels=dict(container.labels),
         Command=list(container.command),
         Args=list(container.args),
         Hostname=container.hostname,
@@ -209,7 +208,7 @@ def _container_to_json(container: ContainerSpec) -> JsonObject:
         result.setdefault("Configs", []).append({**used, "Runtime": {}})
     result["Isolation"] = options.isolation or "default"
     result |= omit_empty(
-        Sysctls=labels_to_dict(options.sysctls),
+        Sysctls=dict(options.sysctls),
         CapabilityAdd=list(options.capabilities_add),
         CapabilityDrop=list(options.capabilities_drop),
         Ulimits=[
@@ -401,9 +400,7 @@ def network_reference_to_json(reference: NetworkReference) -> JsonObject:
     """Convert a network reference of a task spec to API JSON."""
     return {
         "Target": reference.target,
-        **omit_empty(
-            Aliases=list(reference.aliases), DriverOpts=labels_to_dict(reference.driver_options)
-        ),
+        **omit_empty(Aliases=list(reference.aliases), DriverOpts=dict(reference.driver_options)),
     }
 
 

@@ -13,7 +13,7 @@ import hashlib
 from collections.abc import Iterable
 from typing import TypeAlias
 
-from simswarm.docker.api.object_json import labels_to_dict, network_to_json
+from simswarm.docker.api.object_json import network_to_json
 from simswarm.docker.errors import FROM_DAEMON, Refusal
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Instant
@@ -88,7 +88,7 @@ def local_network_to_json(network: Network) -> JsonObject:
     plan = network.addresses or IpamConfig()
     return result | {
         "Scope": "local",
-        "IPAM": result["IPAM"] | {"Options": labels_to_dict((plan.driver or Driver()).options)},
+        "IPAM": result["IPAM"] | {"Options": dict((plan.driver or Driver()).options)},
         "ConfigOnly": network.spec.driver_name == NULL_DRIVER,
         "Containers": {},
         "Options": result["Options"] or {},

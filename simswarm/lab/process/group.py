@@ -7,7 +7,7 @@ import sys
 import traceback
 import weakref
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
@@ -24,11 +24,11 @@ from simswarm.lab.process.shared_state import (
     snapshot_shared_state,
 )
 from simswarm.lab.vocabulary import Setup
-from simswarm.swarm.base.effects import Channel, Effect, Input, PeerLost
+from simswarm.swarm.base.effects import Channel, PeerLost
 from simswarm.swarm.base.time import Now
 from simswarm.swarm.base.trace.faults import ConnectionsReset
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Host, Observer
 from simswarm.worlds.sim.world import SimulatedWorld
 
 YOUNG_COLLECTIONS = 40
@@ -37,7 +37,7 @@ free earlier runs, and Python triggers none in the short time between runs.
 """
 
 
-class MachineGroup:
+class MachineGroup(Observer):
     """The set of simulated machines in a test run. It boots them and notifies them of faults."""
 
     def __init__(
@@ -167,9 +167,3 @@ class MachineGroup:
         self._world.env.call_in(
             0, self._world.host(name).deliver_input, PeerLost(peer, Channel.DATAGRAM)
         )
-
-    def on_boot(self, host: Host, contents: Mapping[str, bytes], effects: list[Effect]) -> None:
-        """Ignore the boot notification; machines are created by `boot`."""
-
-    def on_step(self, host: Host, given: Input, effects: list[Effect]) -> None:
-        """Do nothing: this observer only handles crashes and connection resets."""

@@ -1,6 +1,6 @@
 """Renders a run as a self-contained HTML file that needs no server and no network access.
 
-    trace ──> tracks.py, faults.py, calls.py ──> run_data.py ──> swarm.py ──┐
+    trace ──> tracks.py, calls.py ─────────────> run_data.py ──> swarm.py ──┐
     trace ──> raft_trace.py ──┐                                             ├──> page.py, assets/
     the lab's nodes ──────────┴──> steps.py ──> protocol.py ────────────────┘
 

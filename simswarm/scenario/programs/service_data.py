@@ -110,17 +110,19 @@ class ServiceData(Value, frozen=True):
         return [entry for entry in self.directories if entry.location.scope != "container"]
 
 
-def find_service_data(service: str, container: ContainerSpec, scenario: Scenario) -> ServiceData:
+def find_service_data(
+    service: str, container: ContainerSpec, scenario: Scenario | None
+) -> ServiceData:
     """Return the directories in which a service's containers store data.
 
     Args:
         service: The service's name.
         container: The spec of the containers.
-        scenario: The scenario whose `images`, `applications` and `audit.shared` apply.
+        scenario: The scenario whose `images`, `applications` and `audit.shared` apply, if any.
     """
-    application = scenario.applications.get(service)
+    application = None if scenario is None else scenario.applications.get(service)
     state = None if application is None else application.state
-    shared = () if scenario.audit is None else scenario.audit.shared
+    shared = () if scenario is None or scenario.audit is None else scenario.audit.shared
     image = _choose_image_facts(service, container, scenario)
     if image.no_data_with and set(image.no_data_with) <= set(container.env):
         image = replace(image, holds=None, data=(), volumes=())
@@ -220,7 +222,9 @@ def _may_hold_data(directory: DataDirectory, image: KnownImage, is_data_server: 
 # ── the image ────────────────────────────────────────────────────────────────────────────────
 
 
-def _choose_image_facts(service: str, container: ContainerSpec, scenario: Scenario) -> KnownImage:
+def _choose_image_facts(
+    service: str, container: ContainerSpec, scenario: Scenario | None
+) -> KnownImage:
     """Return the facts about a container's image, with the scenario's statements applied."""
     versions = find_known_versions(container.image)
     # A tag such as `latest` may refer to any version, so assume one that the mounts were made for.
@@ -239,7 +243,7 @@ def _choose_image_facts(service: str, container: ContainerSpec, scenario: Scenar
     pattern = image.data_unknown_with
     if pattern and any(re.match(pattern, setting) for setting in list_settings(container)):
         image = replace(image, data=())
-    return scenario.image(container.image).override(image)
+    return image if scenario is None else scenario.image(container.image).override(image)
 
 
 def list_settings(container: ContainerSpec) -> list[str]:
@@ -252,7 +256,7 @@ def list_settings(container: ContainerSpec) -> list[str]:
 
 
 def _recognize_custom_database(
-    service: str, container: ContainerSpec, scenario: Scenario
+    service: str, container: ContainerSpec, scenario: Scenario | None
 ) -> KnownImage:
     """Return the facts about the database that an unknown image seems to contain, if any."""
     if image := recognize_by_variables(service, container):
@@ -261,9 +265,9 @@ def _recognize_custom_database(
     return image if image and _runs_server(image, container) else KnownImage()
 
 
-def _list_database_mounts(scenario: Scenario) -> Iterator[Mount]:
+def _list_database_mounts(scenario: Scenario | None) -> Iterator[Mount]:
     """Yield the mounts of the servers that have a well-known database image."""
-    for spec in scenario.services:
+    for spec in () if scenario is None else scenario.services:
         container = spec.task.container
         image = find_known_versions(container.image)[-1]
         if image.holds == "database" and _runs_server(image, container):

@@ -7,12 +7,10 @@ import json
 import pytest
 
 from simswarm.scenario.loading.load import check
-from simswarm.scenario.model import Scenario
 from simswarm.scenario.programs.service_data import find_service_data
 from simswarm.swarm.model.specs import ContainerSpec, Mount
 
 DATA = "/var/lib/postgresql/data"
-EMPTY_SCENARIO = Scenario(simswarm=1, name="empty")
 
 
 @pytest.mark.parametrize(
@@ -36,7 +34,7 @@ EMPTY_SCENARIO = Scenario(simswarm=1, name="empty")
 )
 def test_a_volume_must_hold_the_programs_data_directory(image, target, keys, is_kept):
     container = ContainerSpec(image, mounts=(Mount("volume", "v", target),), **keys)
-    data = find_service_data("app", container, EMPTY_SCENARIO)
+    data = find_service_data("app", container, None)
     assert (bool(data.persistent), not data.unmounted) == (True, is_kept)
 
 
@@ -54,7 +52,7 @@ def test_a_volume_must_hold_the_programs_data_directory(image, target, keys, is_
 )
 def test_a_client_is_distinguished_from_the_server(command, runs_server):
     container = ContainerSpec("postgres:16", args=tuple(command.split()))
-    assert find_service_data("app", container, EMPTY_SCENARIO).runs_server is runs_server
+    assert find_service_data("app", container, None).runs_server is runs_server
 
 
 def list_codes(services: dict, **sections) -> list[str]:
@@ -130,11 +128,10 @@ def test_invalid_facts_are_errors(keys, code):
 )
 def test_variant_and_settings_select_the_data_directories(image, target, variable, is_kept):
     container = ContainerSpec(image, mounts=(Mount("volume", "v", target),), env=(variable,))
-    assert (not find_service_data("app", container, EMPTY_SCENARIO).unmounted) is is_kept
+    assert (not find_service_data("app", container, None).unmounted) is is_kept
 
 
 def test_a_configuration_file_may_move_the_data_of_gitea():
     mounts = Mount("volume", "v", "/repos"), Mount("bind", "/app.ini", "/data/gitea/conf/app.ini")
-    container = ContainerSpec("gitea/gitea:1.22", mounts=mounts)
-    data = find_service_data("app", container, EMPTY_SCENARIO)
+    data = find_service_data("app", ContainerSpec("gitea/gitea:1.22", mounts=mounts), None)
     assert not data.unmounted
