@@ -78,10 +78,8 @@ class MachineHandler:
             case actions.MemoryFault():
                 remarks += self._describe_exceeded_memory(action, nodes)
                 apply = partial(self._use_memory, action, nodes)
-            case actions.ClockFault():
-                apply = partial(self._inject_clock_fault, action, nodes)
-            case actions.Slow():
-                apply = partial(self._slow_down, action, nodes)
+            case actions.ClockFault() | actions.Slow():
+                apply = partial(self._inject_timing_fault, action, nodes)
             case _:
                 assert_never(action)
         return PreparedAction(
@@ -136,22 +134,17 @@ class MachineHandler:
             pending=None if has_containers else self._expect_return(nodes),
         )
 
-    def _inject_clock_fault(
-        self, action: actions.ClockFault, nodes: tuple[str, ...]
+    def _inject_timing_fault(
+        self, action: actions.ClockFault | actions.Slow, nodes: tuple[str, ...]
     ) -> AppliedAction:
         fault = self._faults.begin(nodes, action)
+        is_active = None
+        if isinstance(action, actions.Slow):
+            is_active = partial(self._faults.is_slowed_by, nodes, action)
         return AppliedAction(
             nodes=nodes,
             undo=partial(self._faults.end, fault),
-            pending=self._expect_return(nodes),
-        )
-
-    def _slow_down(self, action: actions.Slow, nodes: tuple[str, ...]) -> AppliedAction:
-        fault = self._faults.begin(nodes, action)
-        return AppliedAction(
-            nodes=nodes,
-            undo=partial(self._faults.end, fault),
-            is_active=partial(self._faults.is_slowed_by, nodes, action),
+            is_active=is_active,
             pending=self._expect_return(nodes),
         )
 
