@@ -27,13 +27,11 @@ def find_unmeasured_reason(
     `triggers` are the events' conditions. They matter because an event that failed to fire changes
     the run.
     """
-    own = [checker.check.condition] if hasattr(checker.check, "condition") else []
-    was_true = checker.verdict == ("fail" if isinstance(checker.check, Never) else "pass")
-    own = [
-        candidate
-        for candidate in own
-        if not (was_true and _LOWER_BOUND.fullmatch(candidate.source))
-    ]
+    own: list[Condition] = []
+    if hasattr(checker.check, "condition"):
+        was_true = checker.verdict == ("fail" if isinstance(checker.check, Never) else "pass")
+        if not (was_true and _LOWER_BOUND.fullmatch(checker.check.condition.source)):
+            own.append(checker.check.condition)
     period = (None, None if checker.at is None else checker.at + 1)
     for subject, conditions in (("it", own), ("the condition of an event", triggers)):
         for log in (
