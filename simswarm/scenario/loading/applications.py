@@ -14,7 +14,7 @@ from simswarm.files.yamltext import Path
 from simswarm.scenario.host_names import Mention
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.stack_files import LoadedStack
-from simswarm.scenario.model import Flow, Scenario
+from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import ANY_NETWORK, Application, Quorum
 from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.programs.containers import forecast_service
@@ -33,14 +33,6 @@ from simswarm.worlds.sim.traffic.requests import BY_PORT
 COMMON_NETWORK_HINT = "attach both services to a common network"
 
 
-class _ApplicationProblem(NamedTuple):
-    code: str
-    message: str
-    path: Path
-    hint: str
-    is_key: bool = False
-
-
 class _ServiceDependency(NamedTuple):
     """A reference to a service in another service's `calls` or `needs`."""
 
@@ -52,24 +44,24 @@ class _ServiceDependency(NamedTuple):
     def is_listed_in_needs(self) -> bool:
         return self.path[2] == "needs"
 
-    def make_finding(self, code: str, message: str, hint: str) -> _ApplicationProblem:
-        return _ApplicationProblem(code, message, self.path, hint, self.is_listed_in_needs)
+    def report(self, reading: Reading, code: str, message: str, hint: str) -> Problem:
+        return reading.document.problem(code, message, self.path, hint, key=self.is_listed_in_needs)
 
 
 def find_application_errors(reading: Reading) -> list[Problem]:
     """Return the errors of a scenario's applications and flows."""
     scenario = reading.scenario
-    findings = list(_find_duplicate_flow_names(scenario))
+    problems = list(_find_duplicate_flow_names(reading))
     has_names = scenario.applications or any(flow.through for flow in scenario.traffic)
     if has_names and not reading.is_incomplete:
         services = Services(scenario)
-        findings += _find_unknown_names(scenario, services)
-        findings += _find_unknown_networks(scenario, services)
-        findings += _find_cycles(scenario, services, use_needs=False)
-        findings += _check_quorums(scenario, services)
+        problems += _find_unknown_names(reading, services)
+        problems += _find_unknown_networks(reading, services)
+        problems += _find_cycles(reading, services, use_needs=False)
+        problems += _check_quorums(reading, services)
         for index, flow in enumerate(scenario.traffic):
-            findings += _check_proxy(flow, services, ("traffic", index, "through"))
-    return [_to_problem(reading, finding) for finding in findings]
+            problems += _check_proxy(reading, flow, services, ("traffic", index, "through"))
+    return problems
 
 
 def lint_applications(reading: Reading) -> Iterator[Problem]:
@@ -84,15 +76,12 @@ def lint_applications(reading: Reading) -> Iterator[Problem]:
         return
     services = Services(scenario)
     inferred = infer_applications(scenario)
-    findings = (
-        *_find_unreachable_calls(scenario, services),
-        *_find_disconnected_proxies(inferred, services),
-        *_find_ambiguous_names(scenario, inferred, services),
-        *_find_cycles(scenario, services, use_needs=True),
-        *_find_ineffective_needs(scenario, services),
-        *_find_calls_to_every_member(scenario, inferred, services),
-    )
-    yield from (_to_problem(reading, finding) for finding in findings)
+    yield from _find_unreachable_calls(reading, services)
+    yield from _find_disconnected_proxies(reading, inferred, services)
+    yield from _find_ambiguous_names(reading, inferred, services)
+    yield from _find_cycles(reading, services, use_needs=True)
+    yield from _find_ineffective_needs(reading, services)
+    yield from _find_calls_to_every_member(reading, inferred, services)
     yield from _find_unresolvable_hosts(reading, inferred, services)
 
 
@@ -118,12 +107,6 @@ def _report_unresolvable_host(
     return stack.document.problem("W230", message, stack.path(caller, key), hint, key=True)
 
 
-def _to_problem(reading: Reading, finding: _ApplicationProblem) -> Problem:
-    return reading.document.problem(
-        finding.code, finding.message, finding.path, finding.hint, key=finding.is_key
-    )
-
-
 def _list_references(
     applications: Mapping[str, Application], services: Services
 ) -> Iterator[_ServiceDependency]:
@@ -144,67 +127,68 @@ def _list_references(
 # ── errors ───────────────────────────────────────────────────────────────────────────────────
 
 
-def _find_duplicate_flow_names(scenario: Scenario) -> Iterator[_ApplicationProblem]:
-    names = [flow.name for flow in scenario.traffic]
+def _find_duplicate_flow_names(reading: Reading) -> Iterator[Problem]:
+    names = [flow.name for flow in reading.scenario.traffic]
     for index, name in enumerate(names):
         if name is not None and names.index(name) < index:
             hint = f"flow number {names.index(name) + 1} already has this name"
-            yield _ApplicationProblem(
+            yield reading.document.problem(
                 "E122", f"the name '{name}' is already in use", ("traffic", index, "name"), hint
             )
 
 
 def _report_unknown_service(
-    name: str, services: Services, path: Path, *, is_key: bool = False
-) -> _ApplicationProblem:
+    reading: Reading, name: str, services: Services, path: Path, *, is_key: bool = False
+) -> Problem:
     known = list(services.by_name)
     listed = f"services: {', '.join(known[:6])}{', …' if len(known) > 6 else ''}"
     hint = did_you_mean(name, services.aliases) or (listed if known else "there are no services")
     if port := name.partition(":")[2]:
         hint = f"write the service name without the port ':{port}'"
-    return _ApplicationProblem("E180", f"there is no service or alias '{name}'", path, hint, is_key)
+    message = f"there is no service or alias '{name}'"
+    return reading.document.problem("E180", message, path, hint, key=is_key)
 
 
-def _find_unknown_names(scenario: Scenario, services: Services) -> Iterator[_ApplicationProblem]:
-    for name in scenario.applications:
+def _find_unknown_names(reading: Reading, services: Services) -> Iterator[Problem]:
+    for name in reading.scenario.applications:
         path: Path = ("applications", name)
         if not services.find_by_name_or_alias(name):
-            yield _report_unknown_service(name, services, path, is_key=True)
+            yield _report_unknown_service(reading, name, services, path, is_key=True)
         elif name not in services.by_name:
             matches = services.find_by_name_or_alias(name)
             hint = f"write {' or '.join(service.name for service in matches)}"
-            yield _ApplicationProblem(
-                "E180", f"'{name}' is an alias, not a service name", path, hint, is_key=True
+            yield reading.document.problem(
+                "E180", f"'{name}' is an alias, not a service name", path, hint, key=True
             )
-    for use in _list_references(scenario.applications, services):
+    for use in _list_references(reading.scenario.applications, services):
         if not services.find_by_name_or_alias(use.name):
             yield _report_unknown_service(
-                use.name, services, use.path, is_key=use.is_listed_in_needs
+                reading, use.name, services, use.path, is_key=use.is_listed_in_needs
             )
 
 
-def _find_unknown_networks(scenario: Scenario, services: Services) -> Iterator[_ApplicationProblem]:
+def _find_unknown_networks(reading: Reading, services: Services) -> Iterator[Problem]:
     networks = sorted({network for service in services for network in service.names})
     ingress = [service.ingress for service in services]
-    for name, application in scenario.applications.items():
+    for name, application in reading.scenario.applications.items():
         wanted = application.resolve and application.resolve.network
         if wanted and not services.match_network(wanted, [*networks, *ingress, ANY_NETWORK]):
             hint = (
                 did_you_mean(wanted, networks) or f"one of: {', '.join([*networks, ANY_NETWORK])}"
             )
             path = ("applications", name, "resolve", "network")
-            yield _ApplicationProblem("E183", f"no service uses a network '{wanted}'", path, hint)
+            yield reading.document.problem(
+                "E183", f"no service uses a network '{wanted}'", path, hint
+            )
 
 
-def _find_cycles(
-    scenario: Scenario, services: Services, *, use_needs: bool
-) -> Iterator[_ApplicationProblem]:
+def _find_cycles(reading: Reading, services: Services, *, use_needs: bool) -> Iterator[Problem]:
     """Yield an error for each cycle in `calls`, or a warning for each cycle in `needs`.
 
     `use_needs` selects the `needs` graph instead of the `calls` graph.
     """
     graph: dict[str, list[str]] = {}
-    for use in _list_references(scenario.applications, services):
+    for use in _list_references(reading.scenario.applications, services):
         if use.is_listed_in_needs != use_needs:
             continue
         caller = use.caller.name
@@ -218,18 +202,18 @@ def _find_cycles(
         cycle = " → ".join((caller, *return_path))
         if use_needs:
             hint = "these services may never start; remove one of the `needs` entries"
-            yield use.make_finding("W232", f"services need each other: {cycle}", hint)
+            yield use.report(reading, "W232", f"services need each other: {cycle}", hint)
         else:
             hint = "remove the call that is not triggered by client requests"
             if len(return_path) == 1:
                 hint = "for replicas that need each other, write state: quorum"
-            yield use.make_finding("E181", f"calls form a cycle: {cycle}", hint)
+            yield use.report(reading, "E181", f"calls form a cycle: {cycle}", hint)
 
 
-def _check_quorums(scenario: Scenario, services: Services) -> Iterator[_ApplicationProblem]:
+def _check_quorums(reading: Reading, services: Services) -> Iterator[Problem]:
     groups: dict[str, tuple[str, set[str]]] = {}
     """By member: the service whose `state` names it, and all members."""
-    for name, application in scenario.applications.items():
+    for name, application in reading.scenario.applications.items():
         state = application.state
         path = ("applications", name, "state")
         if name not in services.by_name or state in (None, "none", "volume"):
@@ -238,10 +222,10 @@ def _check_quorums(scenario: Scenario, services: Services) -> Iterator[_Applicat
         for index, member in enumerate(state.quorum if isinstance(state, Quorum) else ()):
             members += services.find_preferring_exact_name(member)
             if not services.find_preferring_exact_name(member):
-                yield _report_unknown_service(member, services, (*path, "quorum", index))
+                yield _report_unknown_service(reading, member, services, (*path, "quorum", index))
         if job := next((service for service in members if service.is_job), None):
             message = f"the job '{job.name}' can't be a member of a quorum"
-            yield _ApplicationProblem(
+            yield reading.document.problem(
                 "E182",
                 message,
                 path,
@@ -252,7 +236,7 @@ def _check_quorums(scenario: Scenario, services: Services) -> Iterator[_Applicat
             first, others = groups.setdefault(member, (name, names))
             if others != names:
                 message = f"the quorums of '{first}' and '{name}' share '{member}', but differ"
-                yield _ApplicationProblem(
+                yield reading.document.problem(
                     "E182",
                     message,
                     path,
@@ -261,40 +245,41 @@ def _check_quorums(scenario: Scenario, services: Services) -> Iterator[_Applicat
                 break
 
 
-def _check_proxy(flow: Flow, services: Services, path: Path) -> Iterator[_ApplicationProblem]:
+def _check_proxy(reading: Reading, flow: Flow, services: Services, path: Path) -> Iterator[Problem]:
     if flow.through is None:
         return
     meant = services.find_preferring_exact_name(flow.through)
     if not meant:
-        yield _report_unknown_service(flow.through, services, path)
+        yield _report_unknown_service(reading, flow.through, services, path)
         return
     proxy = meant[0]
     if len(meant) > 1:
         hint = f"write {' or '.join(service.name for service in meant)}"
-        yield _ApplicationProblem(
+        yield reading.document.problem(
             "E182", f"several services have the alias '{flow.through}'", path, hint
         )
     elif flow.service is not None and find_flow_targets(flow, services) == [proxy]:
         hint = "set `to` to the service behind the proxy, or remove `through`"
-        yield _ApplicationProblem("E182", f"'{proxy.name}' can't be its own proxy", path, hint)
+        yield reading.document.problem("E182", f"'{proxy.name}' can't be its own proxy", path, hint)
     elif flow.via in BY_PORT and not proxy.ports:
         hint = 'publish a port on the proxy, such as ports: ["80:80"]'
-        yield _ApplicationProblem("E182", f"the proxy '{proxy.name}' publishes no port", path, hint)
+        yield reading.document.problem(
+            "E182", f"the proxy '{proxy.name}' publishes no port", path, hint
+        )
 
 
 # ── warnings ─────────────────────────────────────────────────────────────────────────────────
 
 
-def _find_unreachable_calls(
-    scenario: Scenario, services: Services
-) -> Iterator[_ApplicationProblem]:
-    """Yield a finding for each explicit call or need whose target is unreachable."""
+def _find_unreachable_calls(reading: Reading, services: Services) -> Iterator[Problem]:
+    """Yield a warning for each explicit call or need whose target is unreachable."""
+    scenario = reading.scenario
     for use in _list_references(scenario.applications, services):
         callees = services.resolve_from_caller(use.name, use.caller)
         specs = [spec for callee in callees for spec in callee.versions]
         if services.find_by_name_or_alias(use.name) and not callees:
             message = f"'{use.name}' shares no network with '{use.caller.name}'"
-            yield use.make_finding("W230", message, COMMON_NETWORK_HINT)
+            yield use.report(reading, "W230", message, COMMON_NETWORK_HINT)
         elif specs and not any(forecast_service(spec, scenario).is_server for spec in specs):
             image = specs[0].task.container.image
             hint = f"'{image}' has listen: never"
@@ -302,18 +287,18 @@ def _find_unreachable_calls(
                 hint = (
                     f"its command starts no server; for a placeholder, set `listen` for '{image}'"
                 )
-            yield use.make_finding("W230", f"'{use.name}' accepts no connections", hint)
+            yield use.report(reading, "W230", f"'{use.name}' accepts no connections", hint)
 
 
 def _find_disconnected_proxies(
-    inferred: InferenceResult, services: Services
-) -> Iterator[_ApplicationProblem]:
+    reading: Reading, inferred: InferenceResult, services: Services
+) -> Iterator[Problem]:
     for index, flow in enumerate(inferred.flows):
         proxy = services.by_name.get(flow.through or "")
         for target in find_flow_targets(flow, services):
             if proxy is not None and not proxy.shares_network(target):
                 message = f"'{target.name}' shares no network with the proxy '{proxy.name}'"
-                yield _ApplicationProblem(
+                yield reading.document.problem(
                     "W230", message, ("traffic", index, "to"), COMMON_NETWORK_HINT
                 )
 
@@ -345,12 +330,12 @@ def _find_unresolvable_hosts(
 
 
 def _find_ambiguous_names(
-    scenario: Scenario, inferred: InferenceResult, services: Services
-) -> Iterator[_ApplicationProblem]:
-    """Yield a finding for each referenced name that several services share on one network."""
-    explicit_paths = [use.path for use in _list_references(scenario.applications, services)]
+    reading: Reading, inferred: InferenceResult, services: Services
+) -> Iterator[Problem]:
+    """Yield a warning for each referenced name that several services share on one network."""
+    explicit_paths = [use.path for use in _list_references(reading.scenario.applications, services)]
     # an inferred call has no place in the file
-    cause: Path = ("traffic",) if scenario.traffic else ("applications",)
+    cause: Path = ("traffic",) if reading.scenario.traffic else ("applications",)
     used = [
         (
             use.name,
@@ -372,16 +357,14 @@ def _find_ambiguous_names(
             ):
                 message = f"{' and '.join(sharing)} share the name '{name}' on '{network}'"
                 hint = "requests can reach any of them; if that is not intended, use a service name"
-                yield _ApplicationProblem("W231", message, path, hint)
+                yield reading.document.problem("W231", message, path, hint)
                 break
 
 
-def _find_ineffective_needs(
-    scenario: Scenario, services: Services
-) -> Iterator[_ApplicationProblem]:
-    for use in _list_references(scenario.applications, services):
+def _find_ineffective_needs(reading: Reading, services: Services) -> Iterator[Problem]:
+    for use in _list_references(reading.scenario.applications, services):
         health = use.caller.spec.task.container.health
-        effect = scenario.applications[use.caller.name].needs.get(use.name)
+        effect = reading.scenario.applications[use.caller.name].needs.get(use.name)
         if (
             use.is_listed_in_needs
             and effect == "unhealthy"
@@ -389,17 +372,18 @@ def _find_ineffective_needs(
             and health.is_off
         ):
             message = f"'{use.caller.name}' can't become unhealthy: its health check is disabled"
-            yield use.make_finding(
-                "W232", message, "enable the health check, or change 'unhealthy' to 'exit'"
+            yield use.report(
+                reading, "W232", message, "enable the health check, or change 'unhealthy' to 'exit'"
             )
 
 
 def _find_calls_to_every_member(
-    scenario: Scenario, inferred: InferenceResult, services: Services
-) -> Iterator[_ApplicationProblem]:
+    reading: Reading, inferred: InferenceResult, services: Services
+) -> Iterator[Problem]:
     """Yield a warning for each service that is assumed to call several members of one quorum."""
+    written = reading.scenario.applications
     for name, application in inferred.applications.items():
-        if name in scenario.applications and scenario.applications[name].calls is not None:
+        if name in written and written[name].calls is not None:
             continue
         called: dict[tuple[str, ...], list[tuple[str, ...]]] = {}
         for call in application.calls or ():
@@ -412,7 +396,7 @@ def _find_calls_to_every_member(
                 listed = ", ".join(host for names in groups for host in names)
                 message = f"'{name}' is assumed to need each of {each}"
                 hint = f"if any one is sufficient, write {{any_of: [{listed}]}} in {name}'s calls"
-                yield _ApplicationProblem("W233", message, ("applications",), hint, is_key=True)
+                yield reading.document.problem("W233", message, ("applications",), hint, key=True)
 
 
 def _get_quorum_members(inferred: InferenceResult, service: str) -> tuple[str, ...]:
