@@ -172,12 +172,12 @@ def test_the_teaching_guide_marks_the_submissions_after_an_invalid_one(submissio
     wrong = (submissions.parent / "stack.yml").read_text()
     solved = wrong.replace("rollback}", "rollback, order: start-first}")
     (submissions / "Alice Adams.yml").write_text(wrong)
-    (submissions / "Bob Brown.yml").write_text(solved.replace("web:", "shop:"))
+    (submissions / "Bob Brown.yml").write_text(solved.replace("ports:", "port:"))
     (submissions / "Carol Clark.yml").write_text(solved)
     examples = find_examples(DOCS / "how-to/teaching.md")
     check_example(next(example for example in examples if example.command == MARKING_COMMAND))
     report = (submissions / "Bob Brown.yml.log").read_text()
-    assert re.search(r"exercise\.yaml:\d+:\d+: .* there is no service 'web'", report)
+    assert re.search(r"Bob Brown\.yml:\d+:\d+: .* port is not allowed", report)
 
 
 @pytest.mark.slow

@@ -79,6 +79,6 @@ def test_the_readme_quotes_the_figures_of_the_page():
     timers, machine = re.findall(r"^\| [^|]*: [^|]*\| (\d+ of \d+) \|", page, re.MULTILINE)
     text = " ".join((ROOT / "README.md").read_text(encoding="utf-8").split())
     assert f"{seconds} s ({percent} %)" in text
-    assert re.search(rf"{timers} times that Swarm's timers[^.]* {machine} that the machine", text)
+    assert re.search(rf"{timers} durations that Swarm's[^.]* {machine} that the machine", text)
     (largest,) = re.findall(r"The largest is at least (\d+)", page)
     assert f"the largest at least {largest} s" in text
