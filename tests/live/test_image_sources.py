@@ -62,10 +62,9 @@ def engines(monkeypatch, tmp_path):
         monkeypatch.setattr(
             choice, "get_context_variables", lambda name: {"DOCKER_HOST": f"unix://{short}/{name}"}
         )
-        for module in (choice, image_sources):
-            monkeypatch.setattr(
-                module, "connect", lambda variables, _: found[Path(variables["DOCKER_HOST"]).name]
-            )
+        monkeypatch.setattr(
+            choice, "connect", lambda variables, _: found[Path(variables["DOCKER_HOST"]).name]
+        )
         backend = preflight.BackendStatus("docker", "")
         monkeypatch.setattr(preflight, "_check_backend", lambda *_: backend)
         monkeypatch.setattr(session, "start_swarm", lambda *_: pytest.fail("a swarm was started"))
