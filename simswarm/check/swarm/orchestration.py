@@ -276,6 +276,11 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
         Swarm enforces constraints only when a node changes. A task that is assigned later is placed
         by the constraints in its own spec, which may be outdated.
         """
+        self._delayed: dict[str, set[str]] = {}
+        """Node id → the tasks that waited for their restart delay when its check was scheduled.
+
+        Swarm replaces such a task only after the delay, so the time limit begins then.
+        """
 
     def on_committed(self, changes: Sequence[Change], index: int) -> None:
         """Schedule a check for each node that has changed."""
@@ -287,7 +292,7 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
                     task.id for task in self._history.get_active_node_tasks(id)
                 }
                 deadlines.cancel(self, id)
-                deadlines.schedule(self, id, TIME_LIMIT)
+                self._schedule_check(id)
             if isinstance(change, Deleted) and isinstance(change.object, Node):
                 self.checked += 1
                 for task in self._history.get_active_node_tasks(change.object.id):
@@ -296,14 +301,24 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
                         f"when its node {change.object.name} was removed"
                     )
 
+    def _schedule_check(self, node_id: str) -> None:
+        tasks = self._history.get_active_node_tasks(node_id)
+        self._delayed[node_id] = {
+            task.id for task in tasks if task.desired_state < TaskState.RUNNING
+        }
+        self._history.deadlines.schedule(self, node_id, TIME_LIMIT)
+
     def on_deadline(self, key: str) -> None:
         """Check that a changed node no longer has tasks that it is not eligible to run."""
         node = self._history.nodes.get(key)
         tasks_at_change = self._tasks_at_change.pop(key, set())
+        delayed = self._delayed.pop(key)
         if node is None:
             self._check_removed_node(key)
         elif node.spec.availability != Availability.PAUSE:
-            self._check_unavailable_node(node, tasks_at_change)
+            self._check_unavailable_node(node, tasks_at_change, delayed)
+            if delayed and not is_up_and_undrained(node):
+                self._schedule_check(key)
 
     def _check_removed_node(self, node_id: str) -> None:
         for task in self._history.get_all_node_tasks(node_id):
@@ -315,7 +330,9 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
             if task.desired_state == TaskState.RUNNING and task.status.state > TaskState.PENDING:
                 self.fail(f"{describe(task)} is still set to run on a removed node")
 
-    def _check_unavailable_node(self, node: Node, tasks_at_change: set[str]) -> None:
+    def _check_unavailable_node(
+        self, node: Node, tasks_at_change: set[str], delayed: set[str]
+    ) -> None:
         node_tasks = self._history.get_all_node_tasks(node.id)
         if any(task.generic and is_desired(task) for task in node_tasks):
             return  # Docker 20.10 may stop checking at the first such task, even if it has ended
@@ -333,7 +350,8 @@ class UnavailableNodesLoseTheirTasks(HistoryInvariant):
                 reason = f"violates the constraint {unmet}"
             if not is_up_and_undrained(node):
                 # Swarm's orchestrator of jobs ignores changes of nodes
-                reason = "is down or drained" if service.job is None else ""
+                is_due = service.job is None and task.id not in delayed
+                reason = "is down or drained" if is_due else ""
             if reason:
                 self.fail(f"{describe(task)} is still on {node.name}, which {reason}")
 

@@ -638,6 +638,27 @@ def test_a_finished_task_with_a_gpu_may_hide_those_behind_it(watch, has_gpu):
     assert kept.holds is has_gpu
 
 
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_down_node_loses_a_delayed_task_soon_after_the_delay(watch, is_replaced):
+    kept = UnavailableNodesLoseTheirTasks(watch.history)
+    node = Node("n", NodeSpec(), status=NodeStatus(NodeState.READY))
+    delayed = replace(running("t1", TaskState.READY), status=TaskStatus(TaskState.ASSIGNED))
+    service = Service("s", ServiceSpec("web", TASK, Replicated(1)))
+    watch.commit(Created(node), Created(service), Created(delayed))
+    down = Updated(replace(node, meta=Meta(9), status=NodeStatus(NodeState.DOWN)), node)
+    watch.commit(down)
+    kept.on_committed([down], 9)
+    watch.wait(4 * SECOND)
+    started = replace(delayed, desired_state=TaskState.RUNNING)
+    watch.commit(Updated(started, delayed))
+    watch.wait(2 * SECOND)
+    assert kept.holds
+    if is_replaced:
+        watch.commit(Updated(replace(started, desired_state=TaskState.SHUTDOWN), started))
+    watch.wait(6 * SECOND)
+    assert kept.holds is is_replaced
+
+
 def test_constraints_are_not_enforced_on_a_task_that_came_after_its_node_changed(watch):
     kept = UnavailableNodesLoseTheirTasks(watch.history)
     placement = Placement(constraints=("node.role==manager",))
