@@ -36,6 +36,7 @@ SCENARIO = "scenarios/teaching/16-zone-outage.yaml"
 LIMIT = 180
 """Seconds after the outage; a longer time to converge is censored."""
 CHANGES = {
+    "cluster.leader": "m1",  # in zone `a`
     "until": f"{30 + LIMIT + 10}s",  # the outage, the limit, and the stability window
     "events": [
         # `web` allows three replicas per node, and an overlay network has about 250 addresses.

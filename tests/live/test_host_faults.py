@@ -186,7 +186,7 @@ def test_a_run_is_evaluated_although_its_user_stops_a_node(live_run: Any) -> Non
     run = live_run(HOLDS)
     os.kill(run.pid("w2"), signal.SIGTERM)
     code, result = run.result()
-    assert (code, result["verdict"]) == (0, "pass"), result
+    assert (code, result["verdict"]) == (0, "pass"), json.dumps(result)
     assert result["services"]["web"]["running"] == 3
 
 

@@ -75,7 +75,7 @@ def test_a_global_service_waits_six_heartbeats_for_a_lost_leader(heartbeat, caps
     assert f"`cluster.dispatcher_heartbeat` (now {heartbeat}s)" in find_hint(result)
     line = "election {election:.1f} s + detection {detection:.1f} s".format(**converged.phases)
     print_checks(result)
-    assert f"\n        {line}\n" in capsys.readouterr().out
+    assert f"\n        {line} = the whole {converged.measured:.1f} s\n" in capsys.readouterr().out
     assert line in result.view().html
 
 
