@@ -32,7 +32,7 @@ COMMANDS = (
     "sweep short-partition.yaml --seeds 10 -j 1",
     "sweep optional-cache.yaml --seeds 10 -j 1",
     # A sweep that fails does one more run, to save a bundle. This one passes with any model.
-    "sweep optional-cache.yaml --seeds 10 -j 1 --set expect.0.availability.failed_requests=100",
+    "sweep optional-cache.yaml --seeds 10 -j 1 --set expect=[]",
 )
 DATA_FILES = ("first-answers/eight-services.yml", "short-partition.yaml", "optional-cache.yaml")
 

@@ -35,6 +35,16 @@ def get_scenario_file(name: str) -> Path:
     return Path(__file__).with_name("scenarios") / f"{name}.yaml"
 
 
+def build_settings(name: str, fault_time: str) -> dict[str, str | int]:
+    """Return the values that a real or simulated run of a scenario sets."""
+    settings: dict[str, str | int] = {FAULT_TIME_KEY: fault_time}
+    if name == "short-partition":
+        # Its outage can outlast the window. A pass is then undecided, but a failure has a value.
+        settings["expect.0.availability.max_downtime"] = "0s"
+        settings["expect.1.availability.failed_requests"] = 0
+    return settings
+
+
 def compute_scenario_digest(name: str) -> str:
     """Return a hash of a scenario's text, which ties a measurement to the scenario that ran."""
     return sha256(get_scenario_file(name).read_text().encode()).hexdigest()[:12]

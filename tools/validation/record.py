@@ -31,9 +31,9 @@ from tools.validation.measurements import (
     write_measurements,
 )
 from tools.validation.plan import (
-    FAULT_TIME_KEY,
     FAULT_TIMES,
     SCENARIOS,
+    build_settings,
     compute_scenario_digest,
     get_scenario_file,
 )
@@ -50,7 +50,9 @@ def measure(scenario: str, fault_time: str, runs_in: Path) -> Measurement:
     )
     folder = Path(mkdtemp(prefix=f"{scenario}-{fault_time}-", dir=runs_in))
     command = [sys.executable, "-m", "simswarm", "live", "run", str(get_scenario_file(scenario))]
-    command += ["--swarm", "docker", "--set", f"{FAULT_TIME_KEY}={fault_time}", "--out", "."]
+    command += ["--swarm", "docker", "--out", "."]
+    for path, value in build_settings(scenario, fault_time).items():
+        command += ["--set", f"{path}={value}"]
     with (folder / "log").open("wb") as log:
         exit_code = subprocess.run(command, cwd=folder, stdout=log, stderr=log).returncode
     if bundle := next(folder.glob("*.swrun"), None):

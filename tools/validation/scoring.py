@@ -16,7 +16,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model.expect import derive_expectation_names
 from tools.validation.measurements import Measurement
-from tools.validation.plan import FAULT_TIME_KEY, FAULT_TIMES, get_scenario_file
+from tools.validation.plan import FAULT_TIMES, build_settings, get_scenario_file
 
 MARGIN = WORK
 """The margin above the simulated 90th percentile that the page recommends for deadlines."""
@@ -85,7 +85,7 @@ def simulate(name: str, seeds: int) -> list[Sample]:
     samples = []
     for first_seed, fault_time in enumerate(FAULT_TIMES, 1):
         # m1 led at the start of every real run.
-        settings = {FAULT_TIME_KEY: fault_time, "cluster.leader": "m1"}
+        settings = build_settings(name, fault_time) | {"cluster.leader": "m1"}
         scenario = load_scenario(get_scenario_file(name), settings)
         own_seeds = range(first_seed, seeds + 1, len(FAULT_TIMES))
         samples += simulate_in_process(format_locked_scenario(scenario), own_seeds)
