@@ -25,7 +25,8 @@ from tests.stored_files import (
     select_verdicts,
 )
 
-VERSIONS = re.findall(r"^## (\d\S+) \(\d", (ROOT / "CHANGELOG.md").read_text("utf-8"), re.MULTILINE)
+RELEASED = re.findall(r"^## (\d\S+) \(\d", (ROOT / "CHANGELOG.md").read_text("utf-8"), re.MULTILINE)
+VERSIONS = sorted({*RELEASED, simswarm.__version__})
 every_release = pytest.mark.parametrize("version", VERSIONS)
 pytestmark = pytest.mark.slow
 
