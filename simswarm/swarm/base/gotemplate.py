@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections import ChainMap
+from collections import ChainMap, deque
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeAlias
@@ -30,7 +30,7 @@ _TOKEN = re.compile(
 
 
 _KEYWORDS = ("if", "with", "range", "else", "end")
-_CONSTANTS = ("true", "false", "nil")
+_CONSTANTS = {"true": True, "false": False, "nil": None}
 _UNSUPPORTED = ("define", "template", "block", "break", "continue")
 
 
@@ -166,7 +166,7 @@ def parse_template(template: str, name: str = "", functions: Functions = _NO_FUN
 
 
 def _parse_template_parts(template: str, functions: Functions) -> Part:
-    pieces: list[str | Action] = []
+    pieces: deque[str | Action] = deque()
     position = 0
     trims = False
     for match in _ACTION.finditer(template):
@@ -181,9 +181,8 @@ def _parse_template_parts(template: str, functions: Functions) -> Part:
     if "{{" in rest:
         raise _ParseError("unclosed action")
     pieces.append(rest.lstrip() if trims else rest)
-    parser = _BlockParser(pieces)
-    parts = parser.read(0)
-    if parser.remaining:
+    parts = _parse_parts(pieces, 0)
+    if pieces:
         raise _ParseError("unexpected {{end}}")
     return parts
 
@@ -194,7 +193,7 @@ def _tokenize_action(action: str, functions: Functions) -> tuple[Token, ...]:
     action = action.strip()
     while position < len(action):
         match = _TOKEN.match(action, position)
-        if match is None or match.end() == position:
+        if match is None:
             symbol = action[position:].strip()[:1]
             raise _ParseError(f'unexpected "{symbol}" in command')
         token = Token(str(match.lastgroup), match.group(str(match.lastgroup)))
@@ -222,53 +221,47 @@ def _fits_64_bits(number: str) -> bool:
     return "." in number or (len(number) <= 20 and -(2**63) <= int(number) < 2**64)
 
 
-class _BlockParser:
-    """Parses a sequence of text and actions into nested blocks."""
+def _parse_parts(remaining: deque[str | Action], depth: int) -> Part:
+    """Consume text and actions up to the end of this block, and parse them into nested blocks."""
+    if depth > DEPTH_LIMIT:
+        raise _ParseError("nested too deeply")
+    parts: list[str | Action | Block] = []
+    while remaining:
+        piece = remaining[0]
+        word = None if isinstance(piece, str) else piece.tokens[0].text
+        if word in ("end", "else"):
+            break
+        remaining.popleft()
+        if isinstance(piece, Action) and word in _KEYWORDS:
+            parts.append(_parse_block(piece.tokens, remaining, depth))
+        elif piece:
+            parts.append(piece)
+    return tuple(parts)
 
-    __slots__ = ("remaining",)
 
-    def __init__(self, pieces: list[str | Action]) -> None:
-        self.remaining = pieces[::-1]
+def _parse_block(opening: tuple[Token, ...], remaining: deque[str | Action], depth: int) -> Block:
+    word = opening[0].text
+    condition = opening[1:]
+    if not condition:
+        raise _ParseError(f"missing value for {word}")
+    body = _parse_parts(remaining, depth + 1)
+    otherwise: Part = ()
+    closing = _pop_terminator(remaining)
+    if closing[0].text == "else":
+        if len(closing) > 1:  # else if …: a block of its own, with the same end
+            otherwise = (_parse_block(closing[1:], remaining, depth + 1),)
+        else:
+            otherwise = _parse_parts(remaining, depth + 1)
+            _pop_terminator(remaining)
+    return Block(word, condition, body, otherwise)
 
-    def read(self, depth: int) -> Part:
-        """Parse everything up to the end of this block."""
-        if depth > DEPTH_LIMIT:
-            raise _ParseError("nested too deeply")
-        parts: list[str | Action | Block] = []
-        while self.remaining:
-            piece = self.remaining[-1]
-            if isinstance(piece, str) or piece.tokens[0].text not in _KEYWORDS:
-                self.remaining.pop()
-                if piece:
-                    parts.append(piece)
-                continue
-            word = piece.tokens[0].text
-            if word in ("end", "else"):
-                return tuple(parts)
-            self.remaining.pop()
-            parts.append(self._parse_block(word, piece.tokens[1:], depth))
-        return tuple(parts)
 
-    def _parse_block(self, word: str, condition: tuple[Token, ...], depth: int) -> Block:
-        if not condition:
-            raise _ParseError(f"missing value for {word}")
-        body = self.read(depth + 1)
-        otherwise: Part = ()
-        closing = self._pop_terminator()
-        if closing[0].text == "else":
-            if len(closing) > 1:  # else if …: a block of its own, with the same end
-                inner = self._parse_block(closing[1].text, closing[2:], depth + 1)
-                return Block(word, condition, body, (inner,))
-            otherwise = self.read(depth + 1)
-            self._pop_terminator()
-        return Block(word, condition, body, otherwise)
-
-    def _pop_terminator(self) -> tuple[Token, ...]:
-        """Consume and return the `end` or `else` keyword that closes a block."""
-        piece = self.remaining.pop() if self.remaining else ""
-        if isinstance(piece, str):
-            raise _ParseError("unexpected EOF")
-        return piece.tokens
+def _pop_terminator(remaining: deque[str | Action]) -> tuple[Token, ...]:
+    """Consume and return the `end` or `else` keyword that closes a block."""
+    piece = remaining.popleft() if remaining else ""
+    if isinstance(piece, str):
+        raise _ParseError("unexpected EOF")
+    return piece.tokens
 
 
 # ── rendering ────────────────────────────────────────────────────────────────────────────────
@@ -421,7 +414,7 @@ def _eval_operand(token: Token, scope: Scope) -> Any:
             except ValueError:
                 raise _RenderError("invalid syntax") from None
         case "word" if token.text in _CONSTANTS:
-            return {"true": True, "false": False, "nil": None}[token.text]
+            return _CONSTANTS[token.text]
     raise _RenderError(f"unexpected {token.text}")
 
 

@@ -37,6 +37,7 @@ _UNITS = {
     "d": 24 * HOUR,
 }
 _PART = re.compile(r"([0-9]+(?:\.[0-9]+)?)(ns|us|µs|ms|s|m|h|d)")
+_DURATION = re.compile(f"(?:{_PART.pattern})+")
 
 
 class Now(Value, frozen=True):
@@ -53,17 +54,9 @@ def parse_duration(text: str) -> Duration:
         ValueError: Not a duration, or without a known unit.
     """
     text = text.strip()
-    position = 0
-    total = 0
-    while position < len(text):
-        part = _PART.match(text, position)
-        if part is None:
-            raise ValueError("a duration needs a unit, such as 500ms, 30s, 2m or 1m30s")
-        total += parse_scaled_decimal(part[1], _UNITS[part[2]])
-        position = part.end()
-    if position == 0:
+    if not _DURATION.fullmatch(text):
         raise ValueError("a duration needs a unit, such as 500ms, 30s, 2m or 1m30s")
-    return total
+    return sum(parse_scaled_decimal(number, _UNITS[unit]) for number, unit in _PART.findall(text))
 
 
 def format_duration(span: Duration) -> str:
