@@ -324,10 +324,8 @@ class _DeferredBatches:
         If writes were already deferred for an older snapshot (`before`), inherit their hard state
         and entry ids.
         """
-        self.first = snapshot.index + 1
+        self.next_index = snapshot.index + 1
         self.payloads: list[bytes] = []
-        self.entries = 0
-        """Number of entries in the log after the snapshot."""
         self.hard: HardState | None = None
         self.last_entries: list[EntryID] = []
         if before is not None:
@@ -343,7 +341,7 @@ class _DeferredBatches:
         self.payloads += payloads
         if entries:
             last = entries[-1]
-            self.entries = last.index + 1 - self.first
+            self.next_index = last.index + 1
             self.last_entries.append((last.term, last.index))
         if hard_state is not None:
             self.hard = hard_state
@@ -466,25 +464,21 @@ class WriteAheadLog:
 
         The snapshot must be durable, and no write in progress.
         """
-        assert not self.pending_writes, "cannot start a segment while writes are pending"
         deferred = self.deferred
         self.deferred = None
         obsolete = self.segments
         payloads: list[bytes] = []
         last_entries: tuple[EntryID, ...] = ()
         self._next_index = snapshot.index + 1
+        records = [self._start_new_segment(self._next_index, starts=True)]
         if deferred is not None:
             payloads = deferred.payloads
             last_entries = tuple(deferred.last_entries)
-        self._chain = 0
-        self._heads.clear()
-        records = [self._start_new_segment(self._next_index, starts=True)]
-        if payloads:
-            records.append(self._encrypt_batch(payloads))
-        if deferred is not None:
             # Only now: the header has the state before the batch, which may span several terms.
             self._hard = deferred.hard or self._hard
-            self._next_index += deferred.entries
+            self._next_index = deferred.next_index
+        if payloads:
+            records.append(self._encrypt_batch(payloads))
         token = self._out.write(self._file, WriteMode.REPLACE, tuple(records), LOG_OWNER)
         plaintext = (codec.encode_log_start(snapshot.index, snapshot.term), *payloads)
         self.pending_writes.append(
@@ -510,21 +504,13 @@ class WriteAheadLog:
 
         `entries`: all entries of the log. No write may be in progress.
         """
-        assert not self.pending_writes, "cannot start a segment while writes are pending"
         obsolete = self.segments
         first = entries[0].index if entries else self._next_index
-        self._chain = 0
-        self._heads.clear()
         payloads = [codec.encode_record(entry) for entry in entries]
-        head = self._start_new_segment(first, starts=True)
-        batches = range(0, len(payloads), _ENTRIES_PER_REWRITE_BATCH)
-        records = [
-            head,
-            *(
-                self._encrypt_batch(payloads[at : at + _ENTRIES_PER_REWRITE_BATCH])
-                for at in batches
-            ),
-        ]
+        records = [self._start_new_segment(first, starts=True)]
+        for at in range(0, len(payloads), _ENTRIES_PER_REWRITE_BATCH):
+            batch = payloads[at : at + _ENTRIES_PER_REWRITE_BATCH]
+            records.append(self._encrypt_batch(batch))
         token = self._out.write(self._file, WriteMode.REPLACE, tuple(records), LOG_OWNER)
         # No payloads: the entries stay the same, so checkers must not see them appended again.
         self.pending_writes.append(Batch(token, None, (), obsolete))
@@ -558,6 +544,10 @@ class WriteAheadLog:
 
     def _start_new_segment(self, first: Index, *, starts: bool) -> bytes:
         """Start a new segment, and return its header as a record."""
+        assert not self.pending_writes, "cannot start a segment while writes are pending"
+        if starts:
+            self._chain = 0
+            self._heads.clear()
         self._segment_number += 1
         self._file = segment_file_name(self._segment_number)
         head = SegmentHeader(FORMAT, self._segment_number, starts, first, self._chain, self._hard)
