@@ -75,9 +75,6 @@ class SessionTable:
         # In the order of their last use.
         self._sessions: dict[Index, Session] = {}
 
-    def __len__(self) -> int:
-        return len(self._sessions)
-
     def open(self, index: Index, stamp: int) -> Index:
         """Open a client session, and return its id, which is the log index `index`."""
         self._expire_sessions(stamp)
@@ -85,10 +82,6 @@ class SessionTable:
             self._drop_oldest_session()
         self._sessions[index] = Session(index, self._clock)
         return index
-
-    def close(self, session: Index) -> None:
-        """Close a session."""
-        self._sessions.pop(session, None)
 
     def check(self, session: Index, number: int, stamp: int) -> tuple[Verdict, bytes]:
         """Classify a client's command as new, duplicate, stale or from an expired session.

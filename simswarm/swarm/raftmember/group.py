@@ -26,7 +26,7 @@ from simswarm.swarm.base.effects import Address, Channel
 from simswarm.swarm.base.errors import InvalidSpec, StorageCorrupt
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.base.trace.consensus import MembershipAction
-from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.config import Member
 from simswarm.swarm.model.defaults import (
     LOG_ENTRIES_FOR_SLOW_FOLLOWERS,
@@ -258,15 +258,12 @@ class Group:
         self._joined.pop(raft_id, None)
         self._update_current_members()
 
-    def build_snapshot_content(self) -> SnapshotContent:
-        """Return snapshot content with the member list and an empty state machine state."""
-        joined = tuple(self._joined[raft_id] for raft_id in sorted(self._joined))
-        return SnapshotContent(joined, tuple(sorted(self.removed)), b"")
-
     def capture(self, state: Capture) -> Capture:
         """Serialize the current member list and the state machine's state for a snapshot."""
-        content = self.build_snapshot_content()
-        return _encode(replace(content, state=(yield from state)))
+        joined = tuple(self._joined[raft_id] for raft_id in sorted(self._joined))
+        removed = tuple(sorted(self.removed))
+        data = yield from state
+        return _encode(SnapshotContent(joined, removed, data))
 
     def restore(self, content: SnapshotContent) -> None:
         """Apply the changes of membership that a snapshot contains."""

@@ -170,9 +170,6 @@ class Table(Generic[T]):
         """The indexes that have been queried."""
         self._shared = False
 
-    def __len__(self) -> int:
-        return len(self._rows)
-
     def get(self, id: str) -> T | None:
         """Return the object with this id, or None."""
         return self._rows.get(id)

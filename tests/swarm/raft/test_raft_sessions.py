@@ -89,13 +89,6 @@ def test_too_many_sessions_push_out_the_one_unused_for_longest():
     assert [machine.add(id, 2)[0] for id in (1, 3, 4)] == [Verdict.FRESH] * 3
 
 
-def test_a_closed_session_is_gone():
-    machine = opened(1)
-    machine.table.close(1)
-    machine.table.close(1)
-    assert machine.add(1, 1)[0] is Verdict.EXPIRED
-
-
 def test_an_old_timestamp_does_not_turn_time_back():
     machine = opened(1)
     machine.open(2, 90)
@@ -146,4 +139,4 @@ def test_whatever_is_repeated_each_number_of_a_session_counts_once(entries):
             assert (session, number) not in applied
             applied.add((session, number))
     assert machine.total == len(applied)
-    assert len(machine.table) <= 3
+    assert len(machine.table.snapshot().sessions) <= 3

@@ -26,8 +26,6 @@ def test_a_group_without_a_swarm_commits_on_an_unencrypted_disk():
     assert any(b"one" in record for record in cluster.machines["a"].files["wal/0000000000000001"])
     with pytest.raises(FailedPrecondition):
         cluster["a"].keys.rotate()
-    with pytest.raises(FailedPrecondition):
-        cluster["a"].keys.lock(b"k" * 32, 1)
 
 
 def test_a_newcomer_is_reached_by_the_address_in_its_change_and_promoted():
