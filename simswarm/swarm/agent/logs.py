@@ -55,8 +55,7 @@ class LogPublisher:
 
     def subscribe(self, message: Subscription, tasks: Collection[Task]) -> None:
         """Start a log subscription, and begin reading the logs of all tasks that match it."""
-        if message.id in self._subscriptions:
-            self.unsubscribe(message.id)
+        self.unsubscribe(message.id)
         state = self._subscriptions[message.id] = _SubscriptionState(message)
         for task in tasks:
             self._start_reading_log(state, task)

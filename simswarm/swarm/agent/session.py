@@ -62,39 +62,35 @@ class Remotes:
 
     def __init__(self, entropy: Entropy, managers: Sequence[Address]) -> None:
         self._entropy = entropy
-        self._weights: dict[Address, int] = {}
+        self.weights: dict[Address, int] = {}
+        """The known managers with their weights, in the order in which they became known."""
         for manager in managers:
             self.observe(manager, OBSERVATION_WEIGHT)
-
-    @property
-    def weights(self) -> tuple[tuple[Address, int], ...]:
-        """The known managers with their weights, in the order in which they became known."""
-        return tuple(self._weights.items())
 
     def observe(self, manager: Address, weight: int) -> None:
         """Add a manager or update its weight after a success or failure."""
         weight = max(-WEIGHT_LIMIT, min(WEIGHT_LIMIT, weight))
-        total = weight + self._weights.get(manager, 0)
-        self._weights[manager] = (total + 1) // 2  # the mean, rounded up
+        total = weight + self.weights.get(manager, 0)
+        self.weights[manager] = (total + 1) // 2  # the mean, rounded up
 
     def observe_if_known(self, manager: Address, weight: int) -> None:
         """Update a manager's weight, unless the manager has been removed from the list."""
-        if manager in self._weights:
+        if manager in self.weights:
             self.observe(manager, weight)
 
     def keep_only(self, managers: Sequence[Address]) -> None:
         """Remove all managers that aren't in `managers`."""
-        for manager in tuple(self._weights):
+        for manager in tuple(self.weights):
             if manager not in managers:
-                del self._weights[manager]
+                del self.weights[manager]
 
     def select(self) -> Address | None:
         """Choose a random manager by weight, or return None if no manager is known."""
-        shares = [max(0, weight) * _THOUSANDTHS + 1 for weight in self._weights.values()]
+        shares = [max(0, weight) * _THOUSANDTHS + 1 for weight in self.weights.values()]
         if not shares:
             return None
         draw = self._entropy.integer(0, sum(shares) - 1)
-        for manager, share in zip(self._weights, shares, strict=True):
+        for manager, share in zip(self.weights, shares, strict=True):
             if draw < share:
                 return manager
             draw -= share

@@ -88,7 +88,6 @@ class EngineEvents:
             self._out.reply(call.id, CallFailed(error.code, error.message))
             return
         past = self.list_past_events(request)
-        remaining = 0
         if request.until is not None:
             remaining = request.until - self._out.now.wall
             if remaining < 0:

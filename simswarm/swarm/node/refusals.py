@@ -83,14 +83,6 @@ _BAD_CERTIFICATE = (
 )
 
 
-def refusal(idle: InactiveReason | None, *, has_agent: bool) -> str:
-    """Return the error message for a request that only a manager can serve."""
-    if idle is InactiveReason.LOCKED:
-        return LOCKED_TEXT
-    is_worker = idle is InactiveReason.JOINING or (idle is None and has_agent)
-    return NOT_A_MANAGER_TEXT if is_worker else NO_SWARM_TEXT
-
-
 def get_local_node_state(idle: InactiveReason) -> LocalNodeState:
     """Return the state that `docker info` shows."""
     match idle:

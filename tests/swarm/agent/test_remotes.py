@@ -20,11 +20,11 @@ def remotes(*names: str, seed: int = 1) -> Remotes:
 
 def test_observation_moves_the_weight_halfway_rounded_up():
     known = remotes("m1")
-    assert known.weights == (("m1", 5),)
+    assert known.weights == {"m1": 5}
     known.observe("m1", 10)
-    assert known.weights == (("m1", 8),)
+    assert known.weights == {"m1": 8}
     known.observe("m1", -10)
-    assert known.weights == (("m1", -1),)
+    assert known.weights == {"m1": -1}
 
 
 def test_agt14_managers_are_chosen_in_proportion_to_their_weights():
@@ -58,7 +58,7 @@ def test_forgotten_manager_is_not_remembered_by_a_failure():
     known = remotes()
     known.keep_only(["m2"])
     known.observe_if_known("m1", -10)
-    assert [name for name, _ in known.weights] == ["m2"]
+    assert list(known.weights) == ["m2"]
 
 
 @given(
@@ -70,5 +70,5 @@ def test_agt14_weights_stay_within_bounds_and_every_manager_selectable(observati
     known = remotes(seed=seed)
     for name, weight in observations:
         known.observe(name, weight)
-    assert all(-256 <= weight <= 256 for _, weight in known.weights)
+    assert all(-256 <= weight <= 256 for weight in known.weights.values())
     assert known.select() in NAMES

@@ -216,7 +216,7 @@ def test_ended_session_lowers_the_weight_of_its_manager():
     stage = Stage("m1", "m2")
     target = stage.session.target
     stage.fire()
-    assert dict(stage.remotes.weights) == {"m1": 5, "m2": 5} | {target: -2}
+    assert stage.remotes.weights == {"m1": 5, "m2": 5} | {target: -2}
 
 
 def test_own_manager_is_used_and_never_blamed():
@@ -225,7 +225,7 @@ def test_own_manager_is_used_and_never_blamed():
     stage.fire()
     stage.fire()
     assert stage.session.target == "m9"
-    assert dict(stage.remotes.weights) == {"m1": 5, "m2": 5}
+    assert stage.remotes.weights == {"m1": 5, "m2": 5}
 
 
 def test_a_changed_description_is_registered_without_backoff():

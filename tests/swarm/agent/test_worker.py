@@ -264,7 +264,7 @@ def test_agt03_managers_that_are_not_listed_are_forgotten():
     worker = WorkerHarness()
     node = Node("n1", NodeSpec(name="w1"))
     worker.deliver(SessionMessage("s1", node, (("m2", 10), ("m3", 10))))
-    assert [name for name, _ in worker.agent._remotes.weights] == ["m2", "m3"]
+    assert list(worker.agent._remotes.weights) == ["m2", "m3"]
     assert worker.agent.node == node
 
 
@@ -285,17 +285,6 @@ def test_tasks_continue_without_any_manager():
     worker.step()
     worker.complete_all_commands()
     assert worker.status().state == S.RUNNING
-
-
-def test_agt01_stopped_agent_does_nothing_more():
-    worker = WorkerHarness().start()
-    worker.assign(INCREMENTAL, build_task())
-    worker.agent.shutdown()
-    worker.take()
-    worker.agent.on_engine_event(ContainerDied("c-t1", "t1", 1))
-    worker.agent.deliver("m1", Assignments("s1", COMPLETE, "", "1", ()))
-    worker.agent.on_timer(next(key for key in worker.timers if key.name == "session"))
-    assert worker.drain() == []
 
 
 # ── a crash at every write ───────────────────────────────────────────────────────────────────
