@@ -166,7 +166,6 @@ class MemberList:
         self._entropy = entropy
         self._observer = observer
         self._suspicions: dict[str, Suspicion] = {}
-        self._own_incarnation = 1
         self._position = 0
         """The position in `probe_order` of the next member to probe."""
         self._mark_alive(Alive(name, address, 1), now)
@@ -401,8 +400,7 @@ class MemberList:
 
     def _refute_accusation(self, me: Member, accused_incarnation: int) -> None:
         """Refute a message about the local member by broadcasting a higher incarnation."""
-        self._own_incarnation = max(self._own_incarnation, accused_incarnation) + 1
-        me.incarnation = self._own_incarnation
+        me.incarnation = max(me.incarnation, accused_incarnation) + 1
         self.health.change(1)
         alive = Alive(me.name, me.address, me.incarnation, me.protocol)
         # memberlist keys a refutation by address instead of name, so the first refutation doesn't

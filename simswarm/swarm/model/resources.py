@@ -181,8 +181,6 @@ def _sanitize_resource(
         if len(of_kind) != 1 or is_named(of_kind[0]) or resource.count > of_kind[0].count:
             return False, of_kind
         return True, []
-    if not of_kind:
-        return False, of_kind
     for other in of_kind:
         if not is_named(other):
             return False, of_kind

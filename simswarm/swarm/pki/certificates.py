@@ -77,6 +77,12 @@ class Subject(Value, frozen=True):
     """`manager` or `worker`."""
     cluster_id: str
 
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """The DNS names for which the certificate is valid."""
+        names = (ROLE_UNITS[self.role], self.node_id)
+        return (*names, CA_NAME) if self.role == MANAGER else names
+
 
 class Authority(Value, frozen=True):
     """A certificate authority (CA)."""
@@ -212,9 +218,6 @@ def issue(
         (NameOID.ORGANIZATIONAL_UNIT_NAME, unit),
         (NameOID.COMMON_NAME, subject.node_id),
     )
-    hosts = [unit, subject.node_id]
-    if subject.role == MANAGER:
-        hosts.append(CA_NAME)
     builder = (
         _create_certificate_builder(name, public, begin, end)
         .add_extension(_build_key_usage(is_ca=False), critical=True)
@@ -223,7 +226,7 @@ def issue(
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
         .add_extension(_build_authority_key_id(root), critical=False)
         .add_extension(
-            x509.SubjectAlternativeName([x509.DNSName(host) for host in hosts]), critical=False
+            x509.SubjectAlternativeName(map(x509.DNSName, subject.hosts)), critical=False
         )
     )
     signed = builder.issuer_name(root.subject).serial_number(serial)

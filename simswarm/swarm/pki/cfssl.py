@@ -19,7 +19,6 @@ import msgspec
 from simswarm.swarm.base.errors import InvalidSpec, Unavailable
 from simswarm.swarm.pki.certificates import (
     CA_NAME,
-    MANAGER,
     ROLE_UNITS,
     Authority,
     Subject,
@@ -99,11 +98,8 @@ _decode_response = msgspec.json.Decoder(SignResponse).decode
 def build_node_sign_request(request: bytes, subject: Subject) -> bytes:
     """Build the request for a node's certificate."""
     unit = ROLE_UNITS[subject.role]
-    hosts: tuple[str, ...] = (unit, subject.node_id)
-    if subject.role == MANAGER:
-        hosts += (CA_NAME,)
     name = Name(subject.node_id, (Part(unit, subject.cluster_id),))
-    return _encode(SignRequest(request.decode(errors="replace"), name, hosts))
+    return _encode(SignRequest(request.decode(errors="replace"), name, subject.hosts))
 
 
 def build_root_sign_request(root: Authority) -> bytes:

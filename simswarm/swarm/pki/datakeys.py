@@ -36,6 +36,7 @@ from simswarm.swarm.pki.encryption import (
 )
 
 FORMAT = 1
+_CURRENT, _PENDING = 0, 1  # The roles of a data key, in its associated data.
 HUMAN_PREFIX = "SWMKEY-1-"
 """The prefix of an unlock key in its human-readable form.
 
@@ -120,16 +121,14 @@ def encode_keys(keys: DataKeys, entropy: Entropy) -> bytes:
     encrypter = KeyEncrypter((keys.unlock,), entropy) if keys.unlock else None
     version = keys.unlock_version
     flags = _pack_flags(bool(keys.pending), keys.needs_rotation)
-    parts: list[MaybeEncryptedRecord | None] = []
-    for role, key in enumerate((keys.current, keys.pending)):
-        if not key:
-            parts.append(None)
-        elif encrypter is None:
-            parts.append(MaybeEncryptedRecord(Algorithm.NONE, b"", key))
-        else:
-            parts.append(encrypter.encrypt_part(key, _build_associated_data(role, version, flags)))
-    current, pending = parts
-    assert current is not None
+
+    def encrypt(key: bytes, role: int) -> MaybeEncryptedRecord:
+        if encrypter is None:
+            return MaybeEncryptedRecord(Algorithm.NONE, b"", key)
+        return encrypter.encrypt_part(key, _build_associated_data(role, version, flags))
+
+    current = encrypt(keys.current, _CURRENT)
+    pending = encrypt(keys.pending, _PENDING) if keys.pending else None
     return msgspec.msgpack.encode(KeyFile(FORMAT, version, current, pending, keys.needs_rotation))
 
 
@@ -146,13 +145,10 @@ def decode_keys(record: bytes, unlock: bytes) -> DataKeys:
         raise StorageCorrupt(f"keys: not a key file: {error}") from None
     if file.format != FORMAT:
         raise StorageCorrupt(f"keys: unknown format version {file.format}")
-    data_keys: list[bytes] = []
-    for role, part in enumerate((file.current, file.pending)):
-        data_keys.append(b"" if part is None else _decrypt_key(part, role, file, unlock))
+    current = _decrypt_key(file.current, _CURRENT, file, unlock)
+    pending = b"" if file.pending is None else _decrypt_key(file.pending, _PENDING, file, unlock)
     unlock_key = unlock if file.current.algorithm is not Algorithm.NONE else b""
-    return DataKeys(
-        data_keys[0], data_keys[1], unlock_key, file.unlock_version, file.needs_rotation
-    )
+    return DataKeys(current, pending, unlock_key, file.unlock_version, file.needs_rotation)
 
 
 def _decrypt_key(part: MaybeEncryptedRecord, role: int, file: KeyFile, unlock: bytes) -> bytes:
