@@ -271,13 +271,3 @@ class AssignmentStream:
         self._changes.clear()
         self.modifications = 0
         return Assignments(self._session_id, kind, applies_to, str(self._sequence), changes)
-
-    def check_invariants(self) -> None:
-        """Assert that the pending changes are consistent with the node's tasks."""
-        for task_id, change in self._changes.items():
-            if isinstance(change, AssignTask):
-                assert task_id in self._tasks, "a pending assignment refers to an unknown task"
-            else:
-                assert task_id not in self._tasks, (
-                    "a removal is pending for a task that is still assigned"
-                )

@@ -127,11 +127,7 @@ def explain_placement(
 
 
 def explain(
-    store: Store,
-    task: Task,
-    now: Instant,
-    scheduler: Tracker | None = None,
-    strategy: Strategy = SPREAD,
+    store: Store, task: Task, now: Instant, scheduler: Tracker, strategy: Strategy
 ) -> Decision:
     """Repeat the scheduler's decision about a waiting task.
 
@@ -144,8 +140,7 @@ def explain(
     """
     tracker = Tracker()
     tracker.load(store, now)
-    if scheduler is not None:
-        tracker.copy_failures(scheduler)
+    tracker.copy_failures(scheduler)
     recorder = _DecisionRecorder(tracker, task, now, strategy)
     # The scheduler confirms preassigned tasks first, and they take up room on their nodes.
     for other in list(tracker.pending.values()):

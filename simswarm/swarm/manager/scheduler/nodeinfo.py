@@ -69,10 +69,6 @@ class NodeInfo:
         self._used_ports: dict[tuple[str, int], None] = {}
         self._failures: dict[ServiceVersion, list[Instant]] = {}
         self._cleaned_at = now
-        self.nano_cpus = 0
-        self.memory_bytes = 0
-        self.generic: Generics = ()
-        self.node = node
         self.hash = hash_object_id(node.id)
         """The tie-breaker between equally ranked nodes, combined with the first task's hash."""
         self.update(node)
@@ -83,7 +79,7 @@ class NodeInfo:
         if node.description is None:
             self.nano_cpus = 0
             self.memory_bytes = 0
-            self.generic = ()
+            self.generic: Generics = ()
             return
         resources = node.description.resources
         self.nano_cpus = resources.nano_cpus
@@ -174,23 +170,6 @@ class NodeInfo:
             return 0
         times = self._failures.get(key, [])
         return sum(1 for time in times if now - time <= FAILURE_WINDOW)
-
-    def check_invariants(self) -> None:
-        """Assert that the incrementally updated counters match values recomputed from scratch."""
-        tasks = self.tasks.values()
-        description = self.node.description
-        if description is not None:
-            left = description.resources.nano_cpus - sum(
-                task.spec.reservations.nano_cpus for task in tasks
-            )
-            assert self.nano_cpus == left, (
-                f"node {self.node.id} has {self.nano_cpus} unreserved nano-CPUs; expected {left}"
-            )
-        active = sum(1 for task in tasks if _is_task_active(task))
-        assert self.active == active, (
-            f"node {self.node.id} has an active task count of {self.active}; expected {active}"
-        )
-        assert self.active == sum(self.active_by_service.values())
 
     def _adjust_active_count(self, service_id: str, change: int) -> None:
         self.active += change

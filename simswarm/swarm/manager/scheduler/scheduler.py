@@ -148,12 +148,6 @@ class Scheduler(StagedLoop):
         """Return the decision that the scheduler would make for a pending task now."""
         return explain(self._store, task, self._out.now.mono, self._tracker, self._strategy)
 
-    def check_invariants(self) -> None:
-        """Check the counters of all nodes."""
-        for info in self._tracker.nodes():
-            info.check_invariants()
-        self._tracker.nodes_by_load.check_invariants(self._tracker.nodes())
-
     def _debounce_scheduling_pass(self, now: Instant) -> None:
         """Start or extend the debounce delay that precedes the next scheduling pass."""
         if self._armed_at is not None and now >= self._deadline and not self._has_pending_work():

@@ -92,14 +92,6 @@ class NodesByLoad:
             if not nodes:
                 del self._nodes[load]
 
-    def check_invariants(self, nodes: Iterator[NodeInfo]) -> None:
-        """Assert that this index matches an index rebuilt from scratch."""
-        expected: dict[int, dict[str, NodeInfo]] = {}
-        for info in nodes:
-            if is_ready_and_active(info.node):
-                expected.setdefault(info.active, {})[info.node.id] = info
-        assert self._nodes == expected
-
 
 class Tracker:
     """The scheduler's in-memory view of nodes, their assigned tasks, and the pending tasks."""

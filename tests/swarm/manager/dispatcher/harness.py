@@ -19,6 +19,7 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.time import MILLISECOND, Now
 from simswarm.swarm.base.values import Value, replace
+from simswarm.swarm.manager.dispatcher.assignments import AssignmentStream
 from simswarm.swarm.manager.dispatcher.dispatcher import Dispatcher
 from simswarm.swarm.manager.routing import Route
 from simswarm.swarm.manager.work_queue import Leadership
@@ -28,6 +29,7 @@ from simswarm.swarm.model.specs import ClusterSpec, ContainerSpec, NodeSpec, Tas
 from simswarm.swarm.store import ObjectChange, Store
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.dispatcher import (
+    AssignTask,
     FromAgent,
     Heartbeat,
     OpenAssignments,
@@ -112,6 +114,25 @@ class DeleteObject(Value, frozen=True):
         tx.delete({"Node": Node, "Task": Task}[self.kind], self.id)
 
 
+def check_sessions(dispatcher: Dispatcher) -> None:
+    """Assert the dispatcher's invariants that must hold between steps."""
+    for session in dispatcher._sessions.by_node.values():
+        assert session.node_id not in dispatcher._down, "a node has a session, but is down"
+        if session.stream is not None:
+            assert session.session_id, "an assignment stream is open without a session id"
+            assert not session.broken, "an assignment stream is open on a broken connection"
+            check_stream(session.stream)
+
+
+def check_stream(stream: AssignmentStream) -> None:
+    """Assert that the pending changes are consistent with the node's tasks."""
+    for task_id, change in stream._changes.items():
+        if isinstance(change, AssignTask):
+            assert task_id in stream._tasks, "a pending assignment refers to an unknown task"
+        else:
+            assert task_id not in stream._tasks, "a removal is pending for an assigned task"
+
+
 class DispatcherHarness:
     """A dispatcher with its store, a manual clock and a record of its effects."""
 
@@ -162,7 +183,7 @@ class DispatcherHarness:
 
     def drain(self) -> None:
         if hasattr(self, "dispatcher"):
-            self.dispatcher.check_invariants()
+            check_sessions(self.dispatcher)
         for effect in self.out.drain():
             match effect:
                 case Send(target, frame, _, _):

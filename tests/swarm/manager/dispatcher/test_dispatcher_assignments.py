@@ -17,7 +17,12 @@ from simswarm.swarm.wire.dispatcher import (
     RemoveTask,
     SessionRefused,
 )
-from tests.swarm.manager.dispatcher.harness import DispatcherHarness, build_node, build_task
+from tests.swarm.manager.dispatcher.harness import (
+    DispatcherHarness,
+    build_node,
+    build_task,
+    check_stream,
+)
 
 BATCH = 100 * MILLISECOND
 
@@ -169,7 +174,7 @@ def test_agent_that_applies_every_message_matches_the_store(steps):
         elif old is None or old.status.state <= state:
             store[id] = build_task(id, "w1", state, desired_state=desired)
             stream.put(store[id])
-        stream.check_invariants()
+        check_stream(stream)
         if send and (stream.modifications or not expected):
             message = stream.build_message()
             assert message.applies_to == expected

@@ -33,6 +33,7 @@ from tests.swarm.manager.orchestrator.harness import (
     service,
     spec,
 )
+from tests.swarm.manager.scheduler.invariants import check_tracker
 
 RUNNING, SHUTDOWN = TaskState.RUNNING, TaskState.SHUTDOWN
 NODES = ("n1", "n2", "n3", "n4")
@@ -188,7 +189,7 @@ def test_the_loops_converge_to_the_specs(steps):
     assert {id for id, _, _ in kept} <= {stored.id for stored in services}
     scheduler = bench.loops["scheduler"]
     assert isinstance(scheduler, Scheduler)
-    scheduler.check_invariants()
+    check_tracker(scheduler._tracker)
 
 
 def test_the_same_steps_give_the_same_tables():

@@ -35,6 +35,7 @@ from simswarm.swarm.model.specs import (
 )
 from simswarm.swarm.store import Created
 from tests.swarm.manager.orchestrator.harness import ControlLoopHarness, node, service, spec, task
+from tests.swarm.manager.scheduler.invariants import check_tracker
 
 PENDING, ASSIGNED, RUNNING = TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING
 SHUTDOWN, FAILED = TaskState.SHUTDOWN, TaskState.FAILED
@@ -51,7 +52,7 @@ def settle(bench: ControlLoopHarness) -> None:
     bench.run(0.2)
     scheduler = bench.loops["scheduler"]
     assert isinstance(scheduler, Scheduler)
-    scheduler.check_invariants()
+    check_tracker(scheduler._tracker)
 
 
 def pending(of: Service, *numbers: int, **fields: object) -> list[Task]:
@@ -647,7 +648,7 @@ def test_the_emptiest_nodes_are_the_best_of_all(nodes, wanted):
         for _ in range(failures):
             info.record_failure(task("gone", web), 0)
         free += is_ready and not own and failures < MAX_FAILURES
-    tracker.nodes_by_load.check_invariants(tracker.nodes())
+    check_tracker(tracker)
     placing = GroupPlacement(
         FilterPipeline(Volumes()), pending(web, *range(wanted)), Nobody().assign, 0
     )

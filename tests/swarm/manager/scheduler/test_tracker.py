@@ -14,6 +14,7 @@ from simswarm.swarm.model.objects import Node, Task, TaskState
 from simswarm.swarm.model.specs import GenericResource, Resources
 from simswarm.swarm.store import Change, Tx
 from tests.swarm.manager.orchestrator.harness import ControlLoopHarness, node, service, spec, task
+from tests.swarm.manager.scheduler.invariants import check_tracker
 
 LIVE = [TaskState.NEW, TaskState.PENDING, TaskState.ASSIGNED, TaskState.RUNNING]
 LATER = [*LIVE, TaskState.COMPLETE, TaskState.FAILED, TaskState.REJECTED]
@@ -107,5 +108,4 @@ def test_incremental_tracking_equals_a_full_load(steps):
     for id in unwanted:
         follower.tracker.forget(bench.task(id))
     assert known(follower.tracker) == known(fresh)
-    for info in follower.tracker.nodes():
-        info.check_invariants()
+    check_tracker(follower.tracker)
