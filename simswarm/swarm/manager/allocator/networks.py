@@ -58,9 +58,6 @@ class NumberAllocator:
     def __len__(self) -> int:
         return len(self._taken)
 
-    def __contains__(self, number: int) -> bool:
-        return number in self._taken
-
     def take(self, number: int) -> bool:
         """Allocate a specific number. Return False if it is in use or out of range."""
         if number in self._taken or not 0 <= number < self._size:
@@ -208,7 +205,7 @@ class SubnetAllocator:
                 if self._overlaps_allocated_subnet(requested)
                 else self._add_pool(requested, "")
             )
-        if (requested, range) in self._ranges or not _is_subnet_of(requested_range, requested):
+        if (requested, range) in self._ranges or requested_range.network_address not in requested:
             return None
         self._ranges[requested, range] = None
         return self._add_pool(requested, range)
@@ -235,7 +232,7 @@ class SubnetAllocator:
         return Pool(subnet, numbers, range)
 
     def _overlaps_allocated_subnet(self, subnet: Net) -> bool:
-        return any(_subnets_overlap(subnet, other) for other in self._subnets)
+        return any(subnet.overlaps(other) for other in self._subnets)
 
     def _find_free_default_subnet(self) -> Net | None:
         """Return the next subnet of the default address pool that overlaps no allocated subnet.
@@ -257,18 +254,6 @@ class SubnetAllocator:
                 break
             index -= len(starts)
         return ipaddress.IPv4Network((starts[index], self._size))
-
-
-def _subnets_overlap(first: Net, second: Net) -> bool:
-    """Return True if either subnet contains the first address of the other."""
-    return _is_subnet_of(first, second) or _is_subnet_of(second, first)
-
-
-def _is_subnet_of(inner: Net, outer: Net) -> bool:
-    first = int(inner.network_address)
-    return inner.version == outer.version and int(outer.network_address) <= first <= int(
-        outer.broadcast_address
-    )
 
 
 FIRST_VXLAN_ID = 4096

@@ -228,16 +228,14 @@ class Services:
                 if all(vip.network_id != ingress for vip in endpoint.virtual_ips):
                     ingress_vip = VirtualAddress(ingress)
                     endpoint = replace(endpoint, virtual_ips=(*endpoint.virtual_ips, ingress_vip))
-        elif endpoint is not None:
-            endpoint = self.release(service.id, endpoint)
-        if spec is not None:
-            assert endpoint is not None
             wanted = list_requested_ports(spec, endpoint)
             self.ports.release(endpoint.ports)
             ports = self.ports.take(wanted)
             endpoint = replace(endpoint, ports=ports or ())
             if ports is None:
                 return AllocationResult(endpoint, done=False, retry=True)
+        elif endpoint is not None:
+            endpoint = self.release(service.id, endpoint)
         return self._allocate_addresses(service, replace(endpoint or Endpoint(), spec=spec))
 
     def release(self, id: str, endpoint: Endpoint) -> Endpoint:
