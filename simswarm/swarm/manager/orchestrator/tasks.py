@@ -21,7 +21,9 @@ terminated task keeps its slot.
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Iterable, Sequence
+from operator import itemgetter
 from typing import TypeAlias, TypeVar
 
 from simswarm.swarm.base.entropy import Entropy, new_id
@@ -201,35 +203,27 @@ def group_tasks_by(key: Callable[[Task], Key], tasks: Iterable[Task]) -> dict[Ke
 def sort_slots_by_priority(slots: Sequence[Slot]) -> list[Slot]:
     """Sort live slots by priority: scaling down keeps the first ones."""
     count_by_node: dict[str, int] = {}
-    # Sort key: (unassigned or has several tasks, rank on its node, not running, slot number).
-    ranked: list[tuple[bool, int, bool, int, Slot]] = []
+    ranked: list[tuple[int, Slot]] = []
+    unranked: list[Slot] = []
     for slot in sorted(slots, key=_running_first_sort_key):
         node_id = slot[0].node_id
         if len(slot) == 1 and node_id:
             rank_on_node = count_by_node[node_id] = count_by_node.get(node_id, 0) + 1
-            ranked.append((False, rank_on_node, *_running_first_sort_key(slot), slot))
+            ranked.append((rank_on_node, slot))
         else:
-            ranked.append((True, 0, *_running_first_sort_key(slot), slot))
-    ranked.sort(key=_priority_sort_key)
-    return [entry[-1] for entry in ranked]
+            unranked.append(slot)
+    # The sort is stable, so slots of the same rank stay in order: running first, then by number.
+    ranked.sort(key=itemgetter(0))
+    return [slot for _, slot in ranked] + unranked
 
 
 def find_free_slot_numbers(used_numbers: Iterable[int], count: int, first: int = 1) -> list[int]:
     """Return the `count` lowest unused slot numbers, starting at `first`."""
     taken = dict.fromkeys(used_numbers)
-    free: list[int] = []
-    number = first
-    while len(free) < count:
-        if number not in taken:
-            free.append(number)
-        number += 1
-    return free
+    free = (number for number in itertools.count(first) if number not in taken)
+    return list(itertools.islice(free, count))
 
 
 def _running_first_sort_key(slot: Slot) -> tuple[bool, int]:
     running = any(task.status.state == TaskState.RUNNING for task in slot)
     return not running, slot[0].slot
-
-
-def _priority_sort_key(entry: tuple[bool, int, bool, int, Slot]) -> tuple[bool, int, bool, int]:
-    return entry[:4]
