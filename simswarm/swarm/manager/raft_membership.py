@@ -243,7 +243,6 @@ def _make_probe_timer_key(address: Address) -> TimerKey:
     return TimerKey(MEMBERSHIP_TIMER, 0, f"probe/{address}")
 
 
-ROLES_OWNER = "roles"
 RECONCILE_INTERVAL: Duration = 5 * SECOND
 """Source: swarmkit manager/role_manager.go roleReconcileInterval."""
 TRANSFER_TIMEOUT: Duration = 25 * SECOND
@@ -276,7 +275,7 @@ class RoleManager(ControlLoop):
     Source: swarmkit manager/role_manager.go.
     """
 
-    owner = ROLES_OWNER
+    owner = "roles"
 
     def __init__(self, leadership: Leadership, membership: RaftMembership) -> None:
         super().__init__(leadership)

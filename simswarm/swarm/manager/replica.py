@@ -52,7 +52,7 @@ from simswarm.swarm.raft import (
     SoftState,
     Term,
 )
-from simswarm.swarm.raftmember.consensus import RAFT_TIMER, Capture, Consensus, GroupSettings
+from simswarm.swarm.raftmember.consensus import Capture, Consensus, GroupSettings
 from simswarm.swarm.store import ObjectChange, Store
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.codec import DECODE_ERRORS, Proposal
@@ -99,8 +99,6 @@ def decode_objects(data: bytes) -> tuple[StoredObject, ...]:
             raise StorageCorrupt(f"snapshot with an object of an unknown kind: {error}") from None
     return tuple(objects)
 
-
-__all__ = ["LOST_LEADERSHIP", "RAFT_TIMER", "TOO_LARGE", "LeadershipListener", "Replica"]
 
 LOST_LEADERSHIP = "raft: failed to process the request: node lost leader status"
 """Source: swarmkit manager/state/raft/raft.go ErrLostLeadership."""

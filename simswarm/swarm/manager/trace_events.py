@@ -28,7 +28,7 @@ from simswarm.swarm.model.state_names import (
     NODE_STATE_NAMES,
     UPDATE_STATE_NAMES,
 )
-from simswarm.swarm.store import Change, Created, Deleted, Updated
+from simswarm.swarm.store import Change, Deleted, Updated
 from simswarm.swarm.store.tables import T
 
 
@@ -237,5 +237,4 @@ def _get_previous_object(change: Change, item: T) -> T | None:
     if isinstance(change, Updated):
         assert isinstance(change.old, type(item))
         return change.old
-    assert isinstance(change, Created | Deleted)
     return None

@@ -135,18 +135,13 @@ def _apply_publish_result(
     target = volume.find_publication(command.node)
     if target is None or _COMMANDS.get(target.state) != command.operation:
         return volume
-    replacement: tuple[Publication, ...]
+    publications = list(volume.publications)
+    position = publications.index(target)
     if isinstance(outcome, Failed):
         action = f"{command.operation}ing"
-        replacement = (replace(target, message=f"error {action} volume: {outcome.error}"),)
+        publications[position] = replace(target, message=f"error {action} volume: {outcome.error}")
     elif command.operation == "publish":
-        replacement = (Publication(command.node, PublishState.PUBLISHED),)
+        publications[position] = Publication(command.node, PublishState.PUBLISHED)
     else:
-        replacement = ()
-    publications: list[Publication] = []
-    for publication in volume.publications:
-        if publication is target:
-            publications.extend(replacement)
-        else:
-            publications.append(publication)
+        del publications[position]
     return replace(volume, publications=tuple(publications))

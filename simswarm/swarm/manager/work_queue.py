@@ -42,12 +42,10 @@ Item = TypeVar("Item")
 _encode = msgspec.msgpack.Encoder().encode
 
 
-def split_into_chunks(
-    items: Sequence[Item], size: int = MAX_CHANGES_PER_TRANSACTION
-) -> Iterator[tuple[Item, ...]]:
+def split_into_chunks(items: Sequence[Item]) -> Iterator[tuple[Item, ...]]:
     """Split items into chunks that each fit into one transaction."""
-    for start in range(0, len(items), size):
-        yield tuple(items[start : start + size])
+    for start in range(0, len(items), MAX_CHANGES_PER_TRANSACTION):
+        yield tuple(items[start : start + MAX_CHANGES_PER_TRANSACTION])
 
 
 class Batch:

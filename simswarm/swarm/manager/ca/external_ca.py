@@ -70,13 +70,10 @@ class ExternalCAClient:
         certificates against which their TLS certificates are verified.
         """
         assert urls, "expected at least one external CA URL"
-        self._post_request(urls[0], _PendingRequest(body, trust, tuple(urls[1:]), done))
-
-    def _post_request(self, url: str, pending: _PendingRequest) -> None:
         id = self._out.post(
-            url, pending.body, pending.trust, timeout=TIMEOUT, max_response_bytes=MAX_RESPONSE_BYTES
+            urls[0], body, trust, timeout=TIMEOUT, max_response_bytes=MAX_RESPONSE_BYTES
         )
-        self._pending[id] = pending
+        self._pending[id] = _PendingRequest(body, trust, tuple(urls[1:]), done)
 
     def on_response(self, response: Posted) -> None:
         """Pass the certificate to the request's callback, or try the next URL after an error."""
@@ -88,8 +85,7 @@ class ExternalCAClient:
         except SimswarmError as error:
             self._out.observe(SignerFailed(message=error.message))
             if pending.untried_urls:
-                url, *others = pending.untried_urls
-                self._post_request(url, pending._replace(untried_urls=tuple(others)))
+                self.request(pending.untried_urls, pending.body, pending.trust, pending.done)
             else:
                 pending.done(error)
         else:

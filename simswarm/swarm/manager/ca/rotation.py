@@ -64,7 +64,6 @@ from simswarm.swarm.pki.keys import parse_key_pem
 from simswarm.swarm.pki.verify import get_validity_period
 from simswarm.swarm.store import Change, NamedWrite, Tx
 
-OWNER = "ca-rotation"
 PERIOD: Duration = 3 * SECOND
 """Source: swarmkit ca/server.go defaultRootReconciliationInterval."""
 BATCH = 30
@@ -299,7 +298,7 @@ def finish_rotation(root_ca: RootCA, tx: Tx) -> None:
 class RootRotator(ControlLoop):
     """The leader's control loop that migrates all nodes to a new root CA."""
 
-    owner = OWNER
+    owner = "ca-rotation"
 
     _running = False
 
@@ -361,7 +360,6 @@ def _has_node_adopted_new_root(node: Node, rotation: RootRotation, new_key_id: b
     )
 
 
-KEYS_OWNER = "keymanager"
 SUBSYSTEMS = (GOSSIP_KEYS, IPSEC_KEYS)
 KEYS_PER_SUBSYSTEM = 3
 KEY_BYTES = 16
@@ -408,7 +406,7 @@ class KeyManager(ControlLoop):
     Source: swarmkit manager/keymanager/keymanager.go.
     """
 
-    owner = KEYS_OWNER
+    owner = "keymanager"
 
     def start(self) -> None:
         if not all(cluster.network_keys for cluster in self._store.find(Cluster)):

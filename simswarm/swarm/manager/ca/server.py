@@ -115,7 +115,6 @@ class RevokedNodes:
         self.ids = {id: None for id, _ in cluster.blacklisted}
 
 
-OWNER = "ca"
 TOKEN_NEEDED = "A valid join token is necessary to join this cluster"
 WAITING_LIMIT = 10_000
 """The maximum number of nodes waiting for a certificate. Further nodes are refused and retry."""
@@ -195,7 +194,7 @@ class _RequestWriteCallback(NamedTuple):
 class CertificateAuthority(ControlLoop):
     """Issues the certificates of the swarm's nodes; a control loop of the leader."""
 
-    owner = OWNER
+    owner = "ca"
 
     def __init__(
         self, leadership: Leadership, revoked: RevokedNodes, external_cas: ExternalCAClient

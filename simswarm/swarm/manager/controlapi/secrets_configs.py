@@ -43,9 +43,6 @@ NAME_LENGTH_LIMIT = 64
 _NAME = re.compile(r"[a-zA-Z0-9]+(?:[a-zA-Z0-9\-_.]*[a-zA-Z0-9])?")
 
 
-_KINDS: tuple[SecretOrConfigKind, ...] = ("secret", "config")
-
-
 class UnknownPlugin(NotFound):
     """A secret's driver is not installed. swarmkit returns this error without a status code."""
 
@@ -201,10 +198,10 @@ def check_references(view: View, spec: ServiceSpec) -> None:
     Raises:
         InvalidSpec: a referenced secret or config doesn't exist, or has a different name.
     """
-    for kind in _KINDS:
+    for kind, rules in RULES.items():
         missing = []
         for reference in list_references(spec, kind):
-            stored = view.get(RULES[kind].type, reference.id)
+            stored = view.get(rules.type, reference.id)
             if stored is None or stored.spec.name != reference.name:
                 missing.append(reference.name)
         if missing:

@@ -42,13 +42,7 @@ from simswarm.swarm.model.objects import (
 )
 from simswarm.swarm.model.specs import Replicated, ServiceSpec
 from simswarm.swarm.store import Tx, by_name, by_slot
-from simswarm.swarm.wire.control import (
-    Removed,
-    RestoreService,
-    Result,
-    ServiceResult,
-    UpdateService,
-)
+from simswarm.swarm.wire.control import Removed, RestoreService, ServiceResult, UpdateService
 
 MANUAL_ROLLBACK = "manually requested rollback"
 _ADJECTIVES = (
@@ -96,7 +90,7 @@ def create_service(spec: ServiceSpec, id: str, tx: Tx) -> ServiceResult:
 
 
 def restore_service(
-    create: Callable[[Tx], Result], request: RestoreService, entropy: Entropy, tx: Tx
+    create: Callable[[Tx], ServiceResult], request: RestoreService, entropy: Entropy, tx: Tx
 ) -> ServiceResult:
     """Create a service unless it exists, and give slots new tasks that are preassigned to nodes.
 
@@ -105,7 +99,6 @@ def restore_service(
     """
     existing = tx.find(Service, by_name(request.spec.name))
     result = ServiceResult(existing[0]) if existing else create(tx)
-    assert isinstance(result, ServiceResult)
     spec = result.service.spec
     replicas = spec.mode.replicas if isinstance(spec.mode, Replicated) else 0
     for slot, node_id in request.places[:replicas]:
