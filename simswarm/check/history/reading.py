@@ -11,13 +11,13 @@ Operations are validated by `model.find_validation_error`, and files are opened 
 
 from __future__ import annotations
 
-import difflib
 import json
 import re
 from collections.abc import Iterable
 from typing import Any, NoReturn
 
 from simswarm.check.history.model import Operation, OperationProblem, find_validation_error
+from simswarm.files.problems import did_you_mean
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import Value
 
@@ -85,10 +85,7 @@ def _parse_operation(text: str) -> Operation | None:
     fields = _parse_fields(text)
     for name in fields:
         if name not in FIELDS:
-            close = difflib.get_close_matches(name, FIELDS, n=1)
-            hint = (
-                f"did you mean {close[0]!r}?" if close else f"expected one of {', '.join(FIELDS)}"
-            )
+            hint = did_you_mean(name, FIELDS) or f"expected one of {', '.join(FIELDS)}"
             raise _build_field_error(text, OperationProblem(name, f"unknown field {name!r}", hint))
     for name in REQUIRED:
         if name not in fields:

@@ -19,6 +19,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Sequence
 
 from simswarm.check.invariant import Invariant
+from simswarm.check.raft.ballots import Ballot, find_ballot
 from simswarm.check.raft.safety import (
     WAL,
     EntryHeader,
@@ -138,7 +139,8 @@ class DurableBeforeAcknowledged(Invariant):
             return
         reply = codec.decode(send.frame)
         if type(reply) is not AppendEntriesReply:
-            self._check_ballot(manager, disk, reply, max(disk.durable, send.after))
+            if ballot := find_ballot(reply, send.after):
+                self._check_vote(manager, disk, ballot)
             return
         if reply.rejected:
             return
@@ -155,22 +157,13 @@ class DurableBeforeAcknowledged(Invariant):
                 f"{manager} acknowledged entry {reply.index} before it was durable", reply.index
             )
 
-    def _check_ballot(
-        self, manager: str, disk: TrackedDisk, message: codec.Message, durable_token: Token
-    ) -> None:
-        if type(message) is RequestVoteReply and message.granted:
-            self._check_vote(manager, disk, (message.term, message.target), durable_token)
-        elif type(message) is RequestVote:
-            self._check_vote(manager, disk, (message.term, message.source), durable_token)
-
-    def _check_vote(
-        self, manager: str, disk: TrackedDisk, vote: tuple[int, int], durable_token: Token
-    ) -> None:
+    def _check_vote(self, manager: str, disk: TrackedDisk, ballot: Ballot) -> None:
         self.checked += 1
-        term = vote[0]
+        term = ballot.term
+        durable_token = max(disk.durable, ballot.after)
         if disk.hard.term > term and disk.hard_token <= durable_token:
             return  # after a restart under a new id it is no longer bound by that vote
-        if (disk.hard.term, disk.hard.vote) != vote:
+        if (disk.hard.term, disk.hard.vote) != (term, ballot.candidate):
             self.fail(f"{manager} sent its vote in term {term}, which it never wrote")
         elif disk.hard_token > durable_token:
             self.fail(f"{manager} sent its vote in term {term} before it was durable")

@@ -269,18 +269,19 @@ def task_fits_on_node(history: CommittedHistory, task: Task, node: Node) -> bool
         return False
     if any(mount.kind == CLUSTER for mount in task.spec.container.mounts):
         return False  # only the scheduler knows which volumes are available on the node
-    if not (requested.nano_cpus or requested.memory_bytes or requested.generic):
+    if requested.generic:
+        return False  # only the scheduler tracks named and counted resources
+    if not (requested.nano_cpus or requested.memory_bytes):
         return True
-    capacity = node.description.resources
-    others = list(history.get_active_node_tasks(node.id))
-    reservations = [other.spec.reservations for other in others if other.id != task.id]
-    return (
-        not requested.generic  # only the scheduler tracks named and counted resources
-        and requested.nano_cpus + sum(reserved.nano_cpus for reserved in reservations)
-        <= capacity.nano_cpus
-        and requested.memory_bytes + sum(reserved.memory_bytes for reserved in reservations)
-        <= capacity.memory_bytes
-    )
+    others = [other for other in history.get_active_node_tasks(node.id) if other.id != task.id]
+    return has_capacity_for(node.description, [task, *others])
+
+
+def has_capacity_for(description: NodeDescription, tasks: Sequence[Task]) -> bool:
+    """Return True if a node has enough CPU and memory for the reservations of all these tasks."""
+    cpus = sum(task.spec.reservations.nano_cpus for task in tasks)
+    memory = sum(task.spec.reservations.memory_bytes for task in tasks)
+    return cpus <= description.resources.nano_cpus and memory <= description.resources.memory_bytes
 
 
 def find_ineligibility_reason(

@@ -32,7 +32,7 @@ from simswarm.check.swarm.committed_history import (
     is_desired,
     is_up_and_undrained,
 )
-from simswarm.check.swarm.placement import find_unmet_constraint
+from simswarm.check.swarm.placement import find_unmet_constraint, has_capacity_for
 from simswarm.check.swarm.tasks import describe
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 from simswarm.swarm.base.values import replace
@@ -410,15 +410,10 @@ class NoReplacementWithoutReason(HistoryInvariant):
             return
         # ended tasks count as long as they were meant to run
         node_tasks = [other for other in history.get_all_node_tasks(node.id) if is_desired(other)]
-        reservations = [other.spec.reservations for other in node_tasks]
-        capacity = node.description.resources
         if any(other.generic for other in node_tasks):
             return  # Docker 20.10 rejects tasks with named resources that the node still has
         self.checked += 1
-        if (
-            sum(reserved.nano_cpus for reserved in reservations) <= capacity.nano_cpus
-            and sum(reserved.memory_bytes for reserved in reservations) <= capacity.memory_bytes
-        ):
+        if has_capacity_for(node.description, node_tasks):
             self.fail(f"{describe(task)} was rejected, although {node.name} is still eligible")
 
     def _track_update(self, service: Service, *, is_deleted: bool) -> None:
