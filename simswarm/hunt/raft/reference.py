@@ -126,11 +126,9 @@ class ReferenceModel:
             output = self._execute_command(index, command)
         else:
             self.repeated += 1
-            if command.number < number:
-                output = None
-        kept = known if known is not None and command.number < number else (0, number, output)
-        self._sessions[id] = (self._clock, kept[1], kept[2])
-        return (command.key, self._values.get(command.key), output)
+        self._sessions[id] = (self._clock, number, output)
+        is_stale = command.number < number
+        return (command.key, self._values.get(command.key), None if is_stale else output)
 
     def _execute_command(self, index: int, command: Command) -> object:
         if command.session or not self._life < NO_EXPIRY:
