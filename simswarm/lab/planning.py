@@ -217,8 +217,6 @@ def _rename_members(
     for name in names:
         if isinstance(name, tuple):
             kept.append(_rename_members(name, name_mapping, used_names))
-        elif not isinstance(name, str):
-            kept.append(name)
         elif (new_name := name_mapping.get(name, name)) not in used_names:
             used_names[new_name] = None
             kept.append(new_name)

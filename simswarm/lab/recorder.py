@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import dataclasses
 import reprlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from enum import Enum
 from random import Random
 from typing import Any, NamedTuple
@@ -54,11 +54,10 @@ from simswarm.lab.vocabulary import (
 from simswarm.report.viewer import DOWN, NodeState, ProtocolStep, SentMessage
 from simswarm.report.viewer.narrative import Transcript
 from simswarm.report.viewer.raft_trace import describe_fault
-from simswarm.swarm.base import effects
 from simswarm.swarm.base.trace.faults import NetworkHealed, ProcessCrashed
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.values import replace
-from simswarm.worlds.sim.driver import Host
+from simswarm.worlds.sim.driver import Observer
 
 MAX_STEPS = 20_000
 """Number of steps that are kept up to the violation."""
@@ -90,7 +89,7 @@ class _RecordedResponse(NamedTuple):
     """The index among the step's responses."""
 
 
-class _RecordedTrial(LabTrial):
+class _RecordedTrial(LabTrial, Observer):
     """A run that records each step of its nodes, and the faults between the steps."""
 
     def __init__(self, subject: NodeUnderTest, plan: Plan) -> None:
@@ -142,17 +141,6 @@ class _RecordedTrial(LabTrial):
             self.add(record.node, text, state=NodeState(DOWN), fault=True)
         elif text and not (self._is_healing and isinstance(record, NetworkHealed)):
             self.add(record.node, text, fault=True)
-
-    def on_boot(
-        self, host: Host, contents: Mapping[str, bytes], effects: list[effects.Effect]
-    ) -> None:
-        pass
-
-    def on_step(self, host: Host, given: effects.Input, effects: list[effects.Effect]) -> None:
-        pass
-
-    def on_crash(self, host: Host) -> None:
-        pass
 
 
 class _RecordedNode:

@@ -172,7 +172,7 @@ def _check_output_types(history: Sequence[Operation]) -> None:
 
 def _check_exactly_once(history: Sequence[Operation]) -> None:
     pieces = [operation for operation in history if operation.op == APPEND]
-    for read in _find_completed_reads(history):
+    for read in _find_completed(history, READ):
         for piece in pieces:
             if (read.output or "").count(piece.input) > 1:
                 message = f"client {read.client} read {read.output!r}: the append of "
@@ -181,7 +181,7 @@ def _check_exactly_once(history: Sequence[Operation]) -> None:
 
 
 def _check_no_lost_writes(history: Sequence[Operation]) -> None:
-    reads = _find_completed_reads(history)
+    reads = _find_completed(history, READ)
     for acknowledged in history:
         if acknowledged.op not in (APPEND, WRITE) or acknowledged.end is None:
             continue
@@ -215,25 +215,15 @@ def _may_overwrite(other_operation: Operation, acknowledged_write: Operation) ->
     return other_operation.end is None or other_operation.end >= acknowledged_write.start
 
 
-def _find_completed_reads(history: Sequence[Operation]) -> list[Operation]:
-    return [
-        operation for operation in history if operation.op == READ and operation.end is not None
-    ]
-
-
-def _find_acknowledged_writes(history: Sequence[Operation]) -> list[Operation]:
-    return [
-        operation
-        for operation in history
-        if operation.op in (WRITE, APPEND) and operation.end is not None
-    ]
+def _find_completed(history: Sequence[Operation], *ops: str) -> list[Operation]:
+    return [operation for operation in history if operation.op in ops and operation.end is not None]
 
 
 def _has_read_after_write(history: Sequence[Operation]) -> bool:
     return any(
         read.key == write.key and write.end is not None and read.start >= write.end
-        for write in _find_acknowledged_writes(history)
-        for read in _find_completed_reads(history)
+        for write in _find_completed(history, WRITE, APPEND)
+        for read in _find_completed(history, READ)
     )
 
 
@@ -409,7 +399,7 @@ class LabTrial(Trial):
     def _run_faults_and_recovery(self) -> str:
         plan = self.plan
         self.run_fault_phase()
-        self._writes_before_recovery = len(_find_acknowledged_writes(self.clients.history))
+        self._writes_before_recovery = len(_find_completed(self.clients.history, WRITE, APPEND))
         core = self.choose_core()
         self.heal(core)
         if not self.can_recover(core):
@@ -466,7 +456,7 @@ class LabTrial(Trial):
             "unreplicated writes": self._sharing.unreplicated_writes if must_replicate else 0,
             "stalled runs": int(self._is_stalled),
             "runs that served without a view": int(
-                bool(_find_acknowledged_writes(history)) and not shows_raft
+                bool(_find_completed(history, WRITE, APPEND)) and not shows_raft
             ),
         }
 
