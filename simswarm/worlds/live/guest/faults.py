@@ -88,7 +88,7 @@ def build_ruleset(faults: Sequence[IncomingFault]) -> str:
         ]
         for kind in LINK_KINDS
     }
-    return _format_nft_table("faults", {**chains, "incoming": incoming})
+    return format_nft_table("faults", {**chains, "incoming": incoming})
 
 
 def _generate_drop_rules(incoming: IncomingFault) -> Iterator[str]:
@@ -113,10 +113,11 @@ def build_relay_ruleset(faults: Sequence[IncomingFault]) -> str:
         for peer in sorted({fault.peer for fault in faults if needs_relay(fault)})
     ]
     head = ["type filter hook input priority 100;", 'iifname "lo" accept']
-    return _format_nft_table("relay", {"incoming": [*head, *rules]})
+    return format_nft_table("relay", {"incoming": [*head, *rules]})
 
 
-def _format_nft_table(name: str, chains: dict[str, list[str]]) -> str:
+def format_nft_table(name: str, chains: dict[str, list[str]]) -> str:
+    """Return the `nft -f` script that replaces a table with these chains of rules."""
     lines = [f"table inet {name}", f"delete table inet {name}", f"table inet {name} {{"]
     for chain, rules in chains.items():
         lines += [f"  chain {chain} {{", *(f"    {rule}" for rule in rules), "  }"]

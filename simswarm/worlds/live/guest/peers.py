@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.worlds.live.guest.commands import Peer
+from simswarm.worlds.live.guest.faults import format_nft_table
 from simswarm.worlds.live.guest.lan import MTU, NAMESPACE, TUNNEL_PORT, lan_address
 from simswarm.worlds.live.guest.probes import PROBE_MARK, PROBE_PORT
 from simswarm.worlds.live.guest.subprocesses import run
@@ -24,19 +25,14 @@ def build_ruleset(peers: Sequence[Peer]) -> str:
     the tunnel's port, and are diverted to their own.
     """
     addresses = ", ".join(sorted({peer.address for peer in peers}))
-    return (
-        "table inet peers\n"
-        "delete table inet peers\n"
-        "table inet peers {\n"
-        "  chain incoming {\n"
-        "    type filter hook input priority 0; policy drop;\n"
-        "    iifname lo accept\n"
-        "    icmp type destination-unreachable accept\n"
-        f"    udp dport {TUNNEL_PORT} @th,64,8 {PROBE_MARK} udp dport set {PROBE_PORT}\n"
-        f"    ip saddr {{ {addresses} }} meta l4proto udp accept\n"
-        "  }\n"
-        "}\n"
-    )
+    rules = [
+        "type filter hook input priority 0; policy drop;",
+        "iifname lo accept",
+        "icmp type destination-unreachable accept",
+        f"udp dport {TUNNEL_PORT} @th,64,8 {PROBE_MARK} udp dport set {PROBE_PORT}",
+        f"ip saddr {{ {addresses} }} meta l4proto udp accept",
+    ]
+    return format_nft_table("peers", {"incoming": rules})
 
 
 async def admit(peers: Sequence[Peer]) -> None:
