@@ -91,29 +91,25 @@ class SimulatedCAs:
 
     def post(self, host: Host, post: Post) -> None:
         """Handle a node's HTTPS POST request to an external CA, and schedule the response."""
+        delay, posted = self._handle_request(host, post)
+        self._env.call_in(delay, self._deliver_response, _Response(host, host.boot_number, posted))
+
+    def _handle_request(self, host: Host, post: Post) -> tuple[Duration, Posted]:
+        """Return the time until the response arrives, and the response."""
         try:
             name, _, _ = parse_url(post.url)
         except InvalidSpec as error:
-            self._schedule_response(host, 0, Posted(post.id, error=error.message))
-            return
+            return 0, Posted(post.id, error=error.message)
         ca = self.by_host.get(name)
         if ca is None and self.fallback is not None and not name.endswith(INVALID_TLD):
             ca = self.fallback(name)
         if ca is None:
-            self._schedule_response(
-                host, DELAY, Posted(post.id, error=f"lookup {name}: no such host")
-            )
-        elif ca.down:
-            self._schedule_response(host, DELAY, Posted(post.id, error="connection refused"))
-        elif ca.delay > post.timeout:
-            self._schedule_response(
-                host, post.timeout, Posted(post.id, error="context deadline exceeded")
-            )
-        else:
-            self._schedule_response(host, ca.delay, self._build_response(host, ca, post))
-
-    def _schedule_response(self, host: Host, delay: Duration, posted: Posted) -> None:
-        self._env.call_in(delay, self._deliver_response, _Response(host, host.boot_number, posted))
+            return DELAY, Posted(post.id, error=f"lookup {name}: no such host")
+        if ca.down:
+            return DELAY, Posted(post.id, error="connection refused")
+        if ca.delay > post.timeout:
+            return post.timeout, Posted(post.id, error="context deadline exceeded")
+        return ca.delay, self._build_response(host, ca, post)
 
     def _deliver_response(self, response: _Response) -> None:
         host, boot, posted = response
