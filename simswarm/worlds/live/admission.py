@@ -29,6 +29,7 @@ import asyncio
 import socket
 import struct
 from collections.abc import Callable, Coroutine, Iterator
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from simswarm.worlds.live.background import spawn
@@ -74,19 +75,17 @@ def set_nodelay(connection: socket.socket) -> None:
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class PendingConnection:
     """A connection whose peer has not yet authenticated as a swarm member."""
 
-    __slots__ = ("_group", "_task", "accepted_at", "connection", "is_expected", "port")
-
-    def __init__(self, connection: socket.socket, port: Port, accepted_at: float) -> None:
-        self.connection = connection
-        self.port = port
-        self.accepted_at = accepted_at
-        self.is_expected = False
-        """True if the peer has proven that it has the swarm's shared key."""
-        self._group: Group | None = None
-        self._task: asyncio.Task[None] | None = None
+    connection: socket.socket
+    port: Port
+    accepted_at: float
+    is_expected: bool = False
+    """True if the peer has proven that it has the swarm's shared key."""
+    _group: Group | None = None
+    _task: asyncio.Task[None] | None = None
 
     def enter(self, group: Group) -> None:
         """Move the connection from its current group to `group`."""

@@ -17,7 +17,9 @@ Sockets are implemented in `transport.py`, and faults in `faults.py`.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections import deque
+from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from simswarm.swarm.base.effects import STREAM_QUEUE_LIMIT, Address, Channel
@@ -79,22 +81,20 @@ class _QueuedFrame(NamedTuple):
     since: float
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Link:
     """An ordered queue of outgoing frames to one peer on one channel, subject to link faults."""
 
-    def __init__(
-        self, target: Address, channel: Channel, owner: LinkCallbacks, carrier: FrameCarrier
-    ) -> None:
-        self.target = target
-        self.channel = channel
-        self._owner = owner
-        self._carrier = carrier
-        self._queue: deque[_QueuedFrame] = deque()
-        self._changed = asyncio.Event()
-        self._due = 0.0
-        self._worker: asyncio.Task[None] | None = None
-        self.is_superseded = False
-        """True if a newer link has the same peer and channel. Only that one reports a break."""
+    target: Address
+    channel: Channel
+    _owner: LinkCallbacks
+    _carrier: FrameCarrier
+    _queue: deque[_QueuedFrame] = field(default_factory=deque)
+    _changed: asyncio.Event = field(default_factory=asyncio.Event)
+    _due: float = 0.0
+    _worker: asyncio.Task[None] | None = None
+    is_superseded: bool = False
+    """True if a newer link has the same peer and channel. Only that one reports a break."""
 
     @property
     def is_idle(self) -> bool:
@@ -207,11 +207,9 @@ class Link:
             self.on_broken()
 
     async def _wait_for_link_change(self, limit: float) -> None:
-        try:
+        with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(limit):
                 await self._changed.wait()
-        except TimeoutError:
-            pass
 
     def drop(self) -> None:
         """Discard all queued frames without reporting them, and close the connection."""

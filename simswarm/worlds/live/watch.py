@@ -13,6 +13,7 @@ Applied entries are recorded in `traces.py`, and the checks are implemented in `
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 
 from simswarm.swarm.base.effects import Effect, Input, Write, WriteMode
 from simswarm.swarm.base.entropy import Entropy
@@ -51,17 +52,15 @@ class RaftStepEvent(Value, frozen=True, tag="stepped"):
 RaftActivity = RaftBootEvent | RaftWriteEvent | RaftStepEvent
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class RaftRecordingNode:
     """A wrapper that records a node's Raft activity while the node is a manager."""
 
-    def __init__(
-        self, node: Node, sink: Callable[[RaftActivity], None], started: Callable[[Manager], None]
-    ) -> None:
-        self.node = node
-        self._sink = sink
-        self._started = started
-        self._last: RaftStepEvent | None = None
-        self._manager: Manager | None = None
+    node: Node
+    _sink: Callable[[RaftActivity], None]
+    _started: Callable[[Manager], None]
+    _last: RaftStepEvent | None = None
+    _manager: Manager | None = None
 
     def step(self, input: Input, now: Now) -> list[Effect]:
         """Run one step of the node, and record its manager's Raft activity."""

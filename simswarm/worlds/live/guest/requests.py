@@ -17,7 +17,7 @@ import random
 import socket
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from pathlib import Path
 
@@ -127,25 +127,24 @@ class Sender:
     """The sender's `resolv.conf`, or None if it connects only to IP addresses."""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Exchange:
     """A single HTTP request and its response."""
 
-    def __init__(
-        self, command: SendRequest, client: Sender, persistent: dict[str, Connection]
-    ) -> None:
-        self._order = command
-        self._client = client
-        self._persistent = persistent
-        self._sent = time.monotonic_ns()
-        self._connection: Connection | None = None
-        self._response: Response | None = None
-        self._address = self._broken = ""
+    _command: SendRequest
+    _client: Sender
+    _persistent: dict[str, Connection]
+    _sent: Instant = field(default_factory=time.monotonic_ns)
+    _connection: Connection | None = None
+    _response: Response | None = None
+    _address: str = ""
+    _broken: str = ""
 
     async def run(self) -> RequestResult:
         """Send the request, and wait until it completes, fails or times out."""
         error = unmeasured = ""
         try:
-            async with asyncio.timeout(self._order.timeout / SECOND):
+            async with asyncio.timeout(self._command.timeout / SECOND):
                 error = await self._perform_request()
         except TimeoutError:
             error = TIMED_OUT
@@ -172,7 +171,7 @@ class Exchange:
             cause=headers.get(CAUSE, ""),
             age=0 if connection is None else max(0, self._sent - connection.opened),
             broken=self._broken,
-            is_kept=self._order.keep in self._persistent,
+            is_kept=self._command.keep in self._persistent,
         )
 
     async def _perform_request(self) -> str:
@@ -183,10 +182,10 @@ class Exchange:
             if not self._address:
                 return UNKNOWN_HOST
             self._connection = await self._open_connection()
-            if not self._order.head:
+            if not self._command.head:
                 return ""
-            if self._order.keep:
-                self._persistent.setdefault(self._order.keep, self._connection)
+            if self._command.keep:
+                self._persistent.setdefault(self._command.keep, self._connection)
             self._response = await self._send_request(self._connection)
         return SERVER_ERROR if self._response.status >= HTTPStatus.INTERNAL_SERVER_ERROR else ""
 
@@ -197,7 +196,7 @@ class Exchange:
         request. A server that dies after reading the request closes the connection instead of
         resetting it.
         """
-        connection = self._persistent.get(self._order.keep)
+        connection = self._persistent.get(self._command.keep)
         if connection is None or connection.is_busy:
             return None
         self._connection = connection
@@ -214,16 +213,16 @@ class Exchange:
     async def _find_address(self) -> str:
         resolv_conf = self._client.resolv_conf
         if resolv_conf is None:
-            return self._order.host
+            return self._command.host
         server = parse_name_server(resolv_conf.read_text(errors="replace"))
         with self._client.namespace.open_socket(socket.SOCK_DGRAM) as udp:
-            addresses = await look_up(udp, (server, DNS_PORT), self._order.host)
+            addresses = await look_up(udp, (server, DNS_PORT), self._command.host)
         return random.choice(addresses) if addresses else ""
 
     async def _open_connection(self) -> Connection:
         tcp = self._client.namespace.open_socket(socket.SOCK_STREAM)
         try:
-            await asyncio.get_running_loop().sock_connect(tcp, (self._address, self._order.port))
+            await asyncio.get_running_loop().sock_connect(tcp, (self._address, self._command.port))
         except BaseException:
             tcp.close()
             raise
@@ -231,7 +230,7 @@ class Exchange:
         return Connection(reader, writer, self._address, time.monotonic_ns())
 
     async def _send_request(self, connection: Connection) -> Response:
-        connection.writer.write(self._order.head.encode())
+        connection.writer.write(self._command.head.encode())
         return await read_response(connection.reader)
 
     def _release_connection(self, error: str) -> None:
@@ -240,10 +239,10 @@ class Exchange:
         self._connection = None
         if connection is None:
             return
-        if self._persistent.get(self._order.keep) is connection:
+        if self._persistent.get(self._command.keep) is connection:
             if self._response is not None and self._response.is_keep_alive:
                 connection.is_busy = False
                 return
-            del self._persistent[self._order.keep]
+            del self._persistent[self._command.keep]
             self._broken = error
         connection.writer.close()

@@ -9,6 +9,7 @@ The log lines themselves are generated in `containers.py`.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 
 from simswarm.swarm.base.engine import (
     ContainerLogBatch,
@@ -23,27 +24,23 @@ from simswarm.worlds.sim.machine.containers import Container, EngineSink
 from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class _LogReader:
     """A command that reads a log."""
 
-    __slots__ = ("command", "seen_lines")
-
-    def __init__(self, command: ReadLog) -> None:
-        self.command = command
-        self.seen_lines = -1
-        """Number of log lines processed so far, or −1 before the first read."""
+    command: ReadLog
+    seen_lines: int = -1
+    """Number of log lines processed so far, or −1 before the first read."""
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class LogReaders:
     """The active `ReadLog` commands of one engine."""
 
-    def __init__(
-        self, env: SimEnvironment, containers: Mapping[str, Container], sink: EngineSink
-    ) -> None:
-        self._env = env
-        self._containers = containers
-        self._sink = sink
-        self._open: dict[int, _LogReader] = {}
+    _env: SimEnvironment
+    _containers: Mapping[str, Container]
+    _sink: EngineSink
+    _open: dict[int, _LogReader] = field(default_factory=dict)
 
     def begin(self, id: int, command: ReadLog) -> None:
         self._open[id] = _LogReader(command)

@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
@@ -45,29 +46,24 @@ class PredictedKill(NamedTuple):
     cause: Literal["limit", "node"]
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class MachineMemory:
     """Tracks the memory in use on one machine, and kills containers when it runs out."""
 
-    def __init__(
-        self,
-        env: SimEnvironment,
-        machine: Machine,
-        on_exit: Callable[[tuple[Container, int]], None],
-    ) -> None:
-        """Create an unused memory. `on_exit` ends a container with the given exit code."""
-        self._env = env
-        self._machine = machine
-        self._on_exit = on_exit
-        self.on_record: Callable[[TraceRecord], None] | None = None
-        """Callback that receives the kind and the fields of each trace record."""
-        self._containers: dict[str, Container] = {}
-        """The running containers that aren't being killed, by id, in the order of their starts."""
-        self._victims: dict[str, ContainerOutOfMemory] = {}
-        """The trace record of each container that is being killed, by id."""
-        self._other = 0
-        """The bytes that processes outside containers use."""
-        self._check_number = 0
-        """The number of the only scheduled check that is still valid."""
+    _env: SimEnvironment
+    _machine: Machine
+    _on_exit: Callable[[tuple[Container, int]], None]
+    """Callback that ends a container with the given exit code."""
+    on_record: Callable[[TraceRecord], None] | None = None
+    """Callback that receives the kind and the fields of each trace record."""
+    _containers: dict[str, Container] = field(default_factory=dict)
+    """The running containers that aren't being killed, by id, in the order of their starts."""
+    _victims: dict[str, ContainerOutOfMemory] = field(default_factory=dict)
+    """The trace record of each container that is being killed, by id."""
+    _other: int = 0
+    """The bytes that processes outside containers use."""
+    _check_number: int = 0
+    """The number of the only scheduled check that is still valid."""
 
     def add(self, container: Container) -> None:
         """Account for a container that has just started."""

@@ -10,6 +10,7 @@ The result of a poll is determined in `runner/traffic/polling.py`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from typing import TypeAlias, TypeVar
 
 from simswarm.swarm.base.entropy import Entropy
@@ -71,31 +72,23 @@ class _HealthChecker:
         self._probe(backend, self._check.timeout, on_outcome)
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class PolledRoutes:
     """The backends that one task of a proxy found in its last successful poll."""
 
-    def __init__(
-        self,
-        discovery: Discovery,
-        names: Sequence[str],
-        networks: Sequence[str],
-        entropy: Entropy,
-        env: SimEnvironment,
-        probe: Probe,
-    ) -> None:
-        self._env = env
-        self._probe = probe
-        self._discovery = discovery
-        self._names = names
-        self._networks = networks
-        self._entropy = entropy
-        self._found: dict[str, list[Candidates]] = {}
-        self._failure = ""
-        """The reason why the last poll failed, or an empty string."""
-        self._destinations: dict[str, list[Address | Name]] = {}
-        """The chosen destination of each backend, by name or selector."""
-        self.failover: dict[str, Failover] = {}
-        self._checkers: dict[str, _HealthChecker] = {}
+    _discovery: Discovery
+    _names: Sequence[str]
+    _networks: Sequence[str]
+    _entropy: Entropy
+    _env: SimEnvironment
+    _probe: Probe
+    _found: dict[str, list[Candidates]] = field(default_factory=dict)
+    _failure: str = ""
+    """The reason why the last poll failed, or an empty string."""
+    _destinations: dict[str, list[Address | Name]] = field(default_factory=dict)
+    """The chosen destination of each backend, by name or selector."""
+    failover: dict[str, Failover] = field(default_factory=dict)
+    _checkers: dict[str, _HealthChecker] = field(default_factory=dict)
 
     def poll(self) -> None:
         """Replace the routes, or keep them if the poll fails."""
