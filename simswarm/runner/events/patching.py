@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from simswarm.docker.client import Done
 from simswarm.report.sentences import format_span
@@ -28,10 +28,10 @@ from simswarm.runner.progress.waiting import (
     explain_unready,
     is_ready,
 )
+from simswarm.runner.state.event_log import Command
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.time import SECOND, Duration, Instant
-from simswarm.swarm.base.trace.committed import AvailabilityName
 from simswarm.swarm.base.trace.scenario import PatchAdvanced, PatchStepName
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.objects import NodeState, TaskState
@@ -81,23 +81,18 @@ class PatchRunner:
         is_known = self._view.committed.find_node(name) is not None
         return is_known and name not in truth.left and not truth.is_unavailable(name)
 
-    def start(
-        self,
-        event: Event,
-        id: str | None,
-        nodes: Sequence[str],
-        boot: Boot,
-        on_complete: Callable[[], None],
-    ) -> None:
+    def start(self, event: Event, id: str | None, nodes: Sequence[str], boot: Boot) -> Command:
         """Start the rolling maintenance of `nodes`, of which at least one is a running member.
 
-        `id` is the id of this occurrence of the event.
+        `id` is the id of this occurrence of the event. The patch completes the returned command.
         """
         self.under_way.append(event)
         if id is not None:
             self._view.event_times.start_procedure(id)
             self._view.action_results.unfinished[id] = "the run ended before patching finished"
-        self._resume_patch(self._patch_nodes(event, id, nodes, boot, on_complete))
+        procedure = Command(f"patch {' '.join(nodes)}")
+        self._resume_patch(self._patch_nodes(event, id, nodes, boot, procedure))
+        return procedure
 
     def get_required_end_time(self) -> Instant:
         """Return the estimated completion time of the rolling maintenance in progress.
@@ -115,12 +110,7 @@ class PatchRunner:
             self._world.env.call_in(pause, self._resume_patch, patch)
 
     def _patch_nodes(
-        self,
-        event: Event,
-        id: str | None,
-        nodes: Sequence[str],
-        boot: Boot,
-        on_complete: Callable[[], None],
+        self, event: Event, id: str | None, nodes: Sequence[str], boot: Boot, procedure: Command
     ) -> Pauses:
         assert event.patch is not None
         for done, name in enumerate(nodes):
@@ -140,7 +130,7 @@ class PatchRunner:
             finally:
                 self._busy.remove(name)
         self._record_step(event, "", "complete")
-        on_complete()
+        procedure.complete()
         if id is not None:
             self._view.action_results.unfinished.pop(id, None)
             self._view.event_times.complete_procedure(id, self._world.t)
@@ -159,22 +149,8 @@ class PatchRunner:
             self._view.event_times.undo(id, self._world.t)
         self._on_end(event, self._world.t)
 
-    def _record_step(
-        self,
-        event: Event,
-        name: str,
-        step: PatchStepName,
-        *,
-        down: float | None = None,
-        availability: AvailabilityName | None = None,
-        message: str | None = None,
-    ) -> None:
-        self._world.observe(
-            name,
-            PatchAdvanced(
-                event=event.id, step=step, down=down, availability=availability, message=message
-            ),
-        )
+    def _record_step(self, event: Event, name: str, step: PatchStepName, **details: Any) -> None:
+        self._world.observe(name, PatchAdvanced(event=event.id, step=step, **details))
 
     # ── one node ─────────────────────────────────────────────────────────────────────────────
 

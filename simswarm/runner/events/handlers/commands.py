@@ -7,6 +7,7 @@ records their results.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import TypeAlias, assert_never
 
@@ -39,25 +40,16 @@ from simswarm.worlds.world import World
 CommandAction: TypeAlias = actions.Docker | actions.Join | actions.Leave | OperatorAction
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class CommandHandler:
     """Turns actions into docker commands."""
 
-    def __init__(
-        self,
-        world: World,
-        view: ClusterView,
-        targets: EventTargets,
-        scenario: Scenario,
-        clients: Clients,
-        boots: BootTracker,
-    ) -> None:
-        self._world = world
-        self._view = view
-        self._targets = targets
-        self._scenario = scenario
-        self._clients = clients
-        self._boots = boots
-        self._registry = build_digest_lookup(world, scenario)
+    _world: World
+    _view: ClusterView
+    _targets: EventTargets
+    _scenario: Scenario
+    _clients: Clients
+    _boots: BootTracker
 
     def prepare(self, occurrence: Occurrence, action: CommandAction) -> PreparedAction:
         """Return the commands that an action sends."""
@@ -94,14 +86,15 @@ class CommandHandler:
                 return self._prepare_node_command(occurrence, action, targets, "node")
             case actions.NodeAction(target=targets) | actions.Label(target=targets):
                 return self._prepare_node_command(occurrence, action, targets, "target")
-        request = build_operator_request(action, (), self._registry, self._view)
+        registry = build_digest_lookup(self._world, self._scenario)
+        request = build_operator_request(action, (), registry, self._view)
         return PreparedAction(text=request.method, commands=[request])
 
     def _prepare_node_command(
         self, occurrence: Occurrence, action: OperatorAction, targets: Sequence[Target], field: str
     ) -> PreparedAction:
         nodes, missed = self._targets.resolve(occurrence, targets, field)
-        request = build_operator_request(action, nodes, self._registry, self._view)
+        request = build_operator_request(action, nodes, registry=None, view=self._view)
         undo = None
         if nodes and isinstance(action, actions.Drain | actions.PauseNode):
             undo = partial(self._activate, occurrence.event, nodes)

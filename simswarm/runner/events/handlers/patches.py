@@ -15,7 +15,6 @@ from simswarm.runner.events.handler_interface import (
 )
 from simswarm.runner.events.patching import PatchRunner
 from simswarm.runner.events.power import MachinePower
-from simswarm.runner.state.event_log import Command
 from simswarm.scenario.model import actions
 
 
@@ -41,7 +40,6 @@ class PatchHandler:
         return PreparedAction(remarks=remarks, missed=missed, no_effect=NoEffect.FAILED)
 
     def _start(self, occurrence: Occurrence, nodes: Sequence[str]) -> AppliedAction:
-        procedure = Command(f"patch {' '.join(nodes)}")
         boot = partial(self._power.boot_after_maintenance, occurrence.event)
-        self._runner.start(occurrence.event, occurrence.id, nodes, boot, procedure.complete)
+        procedure = self._runner.start(occurrence.event, occurrence.id, nodes, boot)
         return AppliedAction(procedure=procedure)
