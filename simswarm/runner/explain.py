@@ -151,8 +151,7 @@ def trace_request(scenario: Scenario, number: int, end: Instant) -> Sequence[Tra
 def _compute_scheduling_decision(runner: ScenarioRunner, id: str) -> Decision | None:
     """Return the leader's scheduling decision for a pending task, or None if there is none."""
     # A deposed leader behind a partition still considers itself the leader, so the term decides.
-    node = runner.state.find_simulated_node(runner.state.truth.leader)
-    leader = None if node is None else node.manager
+    leader = runner.state.find_simulated_leader()
     if leader is None or not leader.is_leader:
         return None
     task = leader.store.get(Task, id)

@@ -41,7 +41,6 @@ from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.stalled_store import has_uncommitted_entries
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import Instant
-from simswarm.swarm.manager.manager import Manager
 from simswarm.swarm.manager.orchestrator.global_services import GlobalOrchestrator
 from simswarm.swarm.manager.orchestrator.reconciler import ServiceOrchestrator
 from simswarm.swarm.manager.orchestrator.replicated import ReplicatedOrchestrator
@@ -133,7 +132,7 @@ def find_update_waits(view: ClusterView, service: ServiceFacts) -> list[Wait]:
     no_updater = partial(Wait, Phase.OTHER, subject, service.service)
     if service.is_job:
         return [no_updater(quirks=(Quirk.ROLLBACK_OF_JOB_NEVER_ENDS,))]
-    if _find_leader(view) is None:
+    if view.find_simulated_leader() is None:
         tasks = filter(service.is_current, filter(is_desired, service.changing.values()))
         return _explain_tasks(view, service, tasks) or [Wait(Phase.OTHER)]
     if _is_leader_writing(view):
@@ -155,7 +154,8 @@ def find_awaited_lost_tasks(view: ClusterView, service: ServiceFacts) -> list[Ta
 
 def is_update_timer_running(view: ClusterView, service: ServiceFacts) -> bool:
     """Return True if a service's update waits for the end of its delay or monitoring period."""
-    if _find_leader(view) is None:  # A live updater is taken to wait unless a task lacks a node.
+    if view.find_simulated_leader() is None:
+        # A live updater is taken to wait unless a task lacks a node.
         return service.updating and not service.pending
     update = _find_running_update(view, service)
     if update is None or (is_paused(service.service) and update.stopped):
@@ -192,13 +192,8 @@ def has_lost_task_to_clean_stop(view: ClusterView, service: ServiceFacts) -> boo
 # ── updates ──────────────────────────────────────────────────────────────────────────────────
 
 
-def _find_leader(view: ClusterView) -> Manager | None:
-    node = view.find_simulated_node(view.truth.leader)
-    return None if node is None else node.manager
-
-
 def _is_leader_writing(view: ClusterView) -> bool:
-    leader = _find_leader(view)
+    leader = view.find_simulated_leader()
     return leader is not None and has_uncommitted_entries(leader)
 
 
@@ -219,7 +214,7 @@ def _runs_old_spec(service: ServiceFacts) -> bool:
 
 
 def _find_orchestrator(view: ClusterView, service: ServiceFacts) -> ServiceOrchestrator | None:
-    leader = _find_leader(view)
+    leader = view.find_simulated_leader()
     owner = GlobalOrchestrator.owner if service.is_per_node else ReplicatedOrchestrator.owner
     loop = None if leader is None else leader.find_control_loop(owner)
     return loop if isinstance(loop, ServiceOrchestrator) else None
