@@ -77,13 +77,9 @@ def count_peak_faulty_managers(
     return most
 
 
-def _count_faulty_managers(outages: Iterable[Outage]) -> int:
-    names = dict[str, None]()
-    unknown = 0
-    for outage in outages:
-        names.update(dict.fromkeys(outage.nodes))
-        unknown += outage.unknown
-    return len(names) + unknown
+def _count_faulty_managers(outages: Sequence[Outage]) -> int:
+    names = {name for outage in outages for name in outage.nodes}
+    return len(names) + sum(outage.unknown for outage in outages)
 
 
 # ── outages of events ──────────────────────────────────────────────────────────────────────────
@@ -319,10 +315,8 @@ class Budget:
         if self._keep_quorum and count_peak_faulty_managers(total, new) > tolerated:
             return False
         loses_disks = any(outage.disk for outage in new)
-        if (
-            loses_disks
-            and _count_faulty_managers(outage for outage in total if outage.disk) > self.minority
-        ):
+        disk_losses = [outage for outage in total if outage.disk]
+        if loses_disks and _count_faulty_managers(disk_losses) > self.minority:
             return False
         self._outages = total
         return True
