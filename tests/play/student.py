@@ -7,7 +7,8 @@ import io
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from simswarm.play.lessons import Lesson, LessonProgress, Step, start_lesson
+from simswarm.play.lessons import Lesson, LessonProgress, start_lesson
+from simswarm.play.lessons.model import Step
 from simswarm.play.playground import Playground, load_start_scenario
 from simswarm.play.prompt import Prompt
 from simswarm.play.terminal import Terminal

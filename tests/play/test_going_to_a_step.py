@@ -10,7 +10,8 @@ from contextlib import aclosing, asynccontextmanager
 import pytest
 
 import simswarm
-from simswarm.play.lessons import Lesson, load_lesson, load_shipped_lessons, play_until_paused
+from simswarm.play.lessons import Lesson, load_lesson, load_shipped_lessons
+from simswarm.play.lessons.skipping import play_until_paused
 from simswarm.play.playground import Playground, load_start_scenario
 from simswarm.play.terminal import Terminal, run_script
 from simswarm.play.web.messages import PollRequest

@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from simswarm.play.lessons import Lesson, format_progress, format_unfinished_step, start_lesson
+from simswarm.play.lessons import Lesson, start_lesson
+from simswarm.play.lessons.text import format_progress, format_unfinished_step
 from simswarm.play.playground import Playground, load_start_scenario
 from simswarm.play.shell import HOME
 from simswarm.play.terminal import Terminal, run_script
