@@ -160,15 +160,15 @@ class ParsedArguments(NamedTuple):
 
 def make_choice_parser(
     known: Mapping[str, T], refusal: str, *, any_case: bool = False
-) -> Callable[[str], T | None]:
+) -> Callable[[str], T]:
     """Return a parser for a flag that accepts only the values in `known`.
 
     `refusal` is the format string of the Docker Engine error for any other value.
     """
 
-    def read(text: str) -> T | None:
+    def read(text: str) -> T:
         value = known.get(text.lower() if any_case else text)
-        if value is None and (text or any_case):
+        if value is None:
             raise BadRequest(f"Error response from daemon: {refusal.format(text)}")
         return value
 

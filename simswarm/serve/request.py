@@ -260,10 +260,10 @@ class ApiRequest(SwarmRequest):
         return self.host.wall(self.now)
 
     def address(self, node: str) -> str:
-        return self.engines.address(node)
+        return self.session.addresses.get_ip(node)
 
     def manager_address(self, node: str) -> str:
-        return self.engines.manager_address(node)
+        return str(self.session.addresses.get_endpoint(node))
 
     def mask_payload(self, payload: bytes) -> bytes:
         return self.state.mask_payload(payload)

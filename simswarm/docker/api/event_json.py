@@ -78,7 +78,7 @@ def _matches_filter(event: JsonObject, key: str, values: tuple[str, ...]) -> boo
         case "scope":
             return event["scope"] in values
         case "label":
-            return all(_has_label(attributes, value) for value in values)
+            return all(has_label(attributes, value) for value in values)
         case "image":
             image = attributes.get("name" if event["Type"] == "image" else "image", "")
             return any(
@@ -87,9 +87,10 @@ def _matches_filter(event: JsonObject, key: str, values: tuple[str, ...]) -> boo
     return True
 
 
-def _has_label(attributes: Mapping[str, str], label_filter: str) -> bool:
+def has_label(labels: Mapping[str, str], label_filter: str) -> bool:
+    """Return True if a label matches `KEY` or `KEY=VALUE`."""
     key, equals, value = label_filter.partition("=")
-    return key in attributes and (not equals or attributes[key] == value)
+    return key in labels and (not equals or labels[key] == value)
 
 
 def _extract_repository(image: str) -> str:

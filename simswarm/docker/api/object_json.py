@@ -32,6 +32,7 @@ from simswarm.swarm.model.objects import (
     Volume,
 )
 from simswarm.swarm.model.specs import (
+    Availability,
     ClusterSpec,
     GenericResource,
     Resources,
@@ -235,12 +236,14 @@ def generic_resource_to_json(resource: GenericResource) -> JsonObject:
     return {"DiscreteResourceSpec": {"Kind": resource.kind, **omit_empty(Value=resource.count)}}
 
 
-SHARING = {
+AVAILABILITY_BY_NAME = {enum_name(availability): availability for availability in Availability}
+_SHARING = {
     Sharing.NONE: "none",
     Sharing.READ_ONLY: "readonly",
     Sharing.ONE_WRITER: "onewriter",
     Sharing.ALL: "all",
 }
+SHARING_BY_NAME = {name: sharing for sharing, name in _SHARING.items()}
 _STATES = {
     PublishState.PENDING_PUBLISH: "pending-publish",
     PublishState.PUBLISHED: "published",
@@ -297,7 +300,7 @@ def _volume_spec_to_json(spec: VolumeSpec) -> JsonObject:
 
 def _access_mode_to_json(access: AccessMode) -> JsonObject:
     kind = "MountVolume" if access.kind == "mount" else "BlockVolume"
-    return {"Scope": enum_name(access.scope), "Sharing": SHARING[access.sharing], kind: {}}
+    return {"Scope": enum_name(access.scope), "Sharing": _SHARING[access.sharing], kind: {}}
 
 
 def _volume_info_to_json(id: str, accessible: Sequence[Topology]) -> JsonObject:

@@ -25,10 +25,9 @@ from simswarm.docker.values import parse_size
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.model.networks import NetworkReference
+from simswarm.swarm.model.networks import Attachment, NetworkReference
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
-    Endpoint,
     Service,
     Task,
     TaskState,
@@ -318,10 +317,14 @@ def _endpoint_to_json(service: Service) -> JsonObject:
     endpoint = service.endpoint
     if endpoint is None:
         return {"Spec": {}}
+    virtual_ips = [
+        omit_empty(NetworkID=address.network_id, Addr=address.address)
+        for address in endpoint.virtual_ips
+    ]
     return {
         "Spec": {} if endpoint.spec is None else _endpoint_spec_to_json(endpoint.spec),
         **omit_empty(Ports=[port_to_json(port) for port in endpoint.ports]),
-        **virtual_ips_to_json(endpoint),
+        **omit_empty(VirtualIPs=virtual_ips),
     }
 
 
@@ -393,7 +396,8 @@ def task_to_json(
         ]
     if task.job_iteration is not None:
         result["JobIteration"] = omit_empty(Index=task.job_iteration)
-    return result | attachments_to_json(task)
+    attachments = [_attachment_to_json(attachment) for attachment in task.networks]
+    return result | omit_empty(NetworksAttachments=attachments)
 
 
 def network_reference_to_json(reference: NetworkReference) -> JsonObject:
@@ -404,28 +408,9 @@ def network_reference_to_json(reference: NetworkReference) -> JsonObject:
     }
 
 
-def virtual_ips_to_json(endpoint: Endpoint | None) -> JsonObject:
-    """Return the `VirtualIPs` field of an endpoint, or `{}` if it has no virtual IPs."""
-    addresses = () if endpoint is None else endpoint.virtual_ips
-    return omit_empty(
-        VirtualIPs=[
-            omit_empty(NetworkID=address.network_id, Addr=address.address) for address in addresses
-        ]
-    )
-
-
-def attachments_to_json(task: Task) -> JsonObject:
-    """Return the `NetworksAttachments` field of a task, or `{}` if it has no networks."""
-    return omit_empty(
-        NetworksAttachments=[
-            {
-                "Network": {
-                    "ID": network.network_id,
-                    "Spec": {"Name": network.name, "Scope": "swarm"}
-                    | omit_empty(Ingress=network.is_ingress),
-                },
-                **omit_empty(Addresses=list(network.addresses)),
-            }
-            for network in task.networks
-        ]
-    )
+def _attachment_to_json(attachment: Attachment) -> JsonObject:
+    spec = {"Name": attachment.name, "Scope": "swarm", **omit_empty(Ingress=attachment.is_ingress)}
+    return {
+        "Network": {"ID": attachment.network_id, "Spec": spec},
+        **omit_empty(Addresses=list(attachment.addresses)),
+    }

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeAlias
 
+from simswarm.docker.api.event_json import has_label
 from simswarm.docker.errors import FROM_DAEMON, Refusal
 from simswarm.swarm.base.json_types import JsonMapping
 from simswarm.swarm.model.objects import STATE_NAMES
@@ -37,12 +38,6 @@ def _make_choice_filter(
         return read(item) == value.lower()
 
     return test
-
-
-def has_label(labels: Mapping[str, str], value: str) -> bool:
-    """Return True if a label matches `KEY` or `KEY=VALUE`."""
-    key, equals, wanted = value.partition("=")
-    return key in labels and (not equals or labels[key] == wanted)
 
 
 def _has_swarm_label(labels: Mapping[str, str], value: str) -> bool:

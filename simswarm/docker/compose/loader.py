@@ -274,12 +274,8 @@ class _Loader(NamedTuple):
             services,
             self._load_declared_objects(content, "networks", NETWORK),
             self._load_declared_objects(content, "volumes", VOLUME),
-            self._with_file_contents(
-                "secret", self._load_declared_objects(content, "secrets", FILE_OBJECT)
-            ),
-            self._with_file_contents(
-                "config", self._load_declared_objects(content, "configs", FILE_OBJECT)
-            ),
+            self._load_file_objects(content, "secret"),
+            self._load_file_objects(content, "config"),
             version=self.version,
             extensions=tuple(item for item in content.items() if item[0].startswith("x-")),
         )
@@ -392,8 +388,11 @@ class _Loader(NamedTuple):
             self._warn(f"{kind} {key}: {instead}", (*path, "external"))
         return replace(declared, name=old_name)
 
-    def _with_file_contents(self, kind: SecretOrConfigKind, objects: FileObjects) -> FileObjects:
-        """Return secrets or configs with the content of their files added."""
+    def _load_file_objects(
+        self, content: Mapping[str, Any], kind: SecretOrConfigKind
+    ) -> FileObjects:
+        """Return the file's secrets or configs, with the content of their files added."""
+        objects: FileObjects = self._load_declared_objects(content, f"{kind}s", FILE_OBJECT)
         return tuple((key, self._with_file_content(kind, key, config)) for key, config in objects)
 
     def _with_file_content(

@@ -102,7 +102,7 @@ def _find_node(invocation: Invocation, host: str) -> str:
     if host in ("localhost", "127.0.0.1"):
         return invocation.node
     for node in playground.nodes:
-        if host in (node, playground.engines.address(node)):
+        if host in (node, playground.session.addresses.get_ip(node)):
             return node
     hint = did_you_mean(host, playground.nodes) or f"the nodes are {', '.join(playground.nodes)}"
     raise CommandError(f"ssh: Could not resolve hostname {host}; {hint}", SSH_FAILURE)

@@ -25,7 +25,7 @@ async def hostname(invocation: Invocation) -> int:
         case [] | ["-s" | "-f" | "--short" | "--fqdn"]:
             await invocation.print(invocation.node)
         case ["-i" | "-I" | "--ip-address" | "--all-ip-addresses"]:
-            await invocation.print(invocation.playground.engines.address(invocation.node))
+            await invocation.print(invocation.playground.session.addresses.get_ip(invocation.node))
         case _:
             raise CommandError("usage: hostname [-i]; `simswarm play --nodes` names the nodes")
     return 0

@@ -1,1 +1,1 @@
-"""The Engine API's request handlers, grouped by object type; each module exports `ROUTES`."""
+"""The Engine API's request handlers, grouped by object type and listed in `ROUTES`."""

@@ -13,10 +13,10 @@ from typing import Any, Literal
 from starlette.responses import Response
 
 from simswarm.docker.api.errors import ApiError, to_api_error
-from simswarm.docker.api.object_json import SHARING, enum_name, volume_to_json
+from simswarm.docker.api.object_json import AVAILABILITY_BY_NAME, SHARING_BY_NAME, volume_to_json
 from simswarm.docker.errors import Refusal
 from simswarm.docker.units import format_pretty_time
-from simswarm.serve.endpoints.volumes import ROUTES as LOCAL
+from simswarm.serve.endpoints import volumes
 from simswarm.serve.request import ApiRequest, Routes, json_response, resolve
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.values import labels, replace
@@ -25,9 +25,6 @@ from simswarm.swarm.model.objects import Volume
 from simswarm.swarm.model.specs import Availability
 from simswarm.swarm.model.volumes import AccessMode, Scope, Sharing, VolumeSecret, VolumeSpec
 from simswarm.swarm.wire import control
-
-_AVAILABILITY = {enum_name(item): item for item in Availability}
-_SHARING = {word: item for item, word in SHARING.items()}
 
 
 def _has_cluster_volumes(request: ApiRequest) -> bool:
@@ -61,7 +58,7 @@ def _cluster_volume_to_json(request: ApiRequest, volume: Volume) -> JsonObject:
 
 async def _list_volumes(request: ApiRequest) -> Any:
     """List local and cluster volumes. As in dockerd, filters apply only to local volumes."""
-    local = await LOCAL["GET /volumes"](request)
+    local = await volumes.list_volumes(request)
     if not _has_cluster_volumes(request):
         return local
     try:
@@ -76,7 +73,7 @@ async def _list_volumes(request: ApiRequest) -> Any:
 
 async def _inspect_volume(request: ApiRequest) -> Any:
     if _is_local_volume_request(request):
-        return await LOCAL["GET /volumes/{ref}"](request)
+        return await volumes.inspect_volume(request)
     return _cluster_volume_to_json(
         request, resolve("volume", request.ref, await _fetch_cluster_volumes(request))
     )
@@ -91,7 +88,7 @@ def _parse_access_mode(mode: JsonObject | None) -> AccessMode | None:
     elif "BlockVolume" in mode:
         kind = "block"
     scope = Scope.MULTI if mode["Scope"] == "multi" else Scope.SINGLE
-    return AccessMode(kind, scope, _SHARING.get(mode["Sharing"], Sharing.NONE))
+    return AccessMode(kind, scope, SHARING_BY_NAME.get(mode["Sharing"], Sharing.NONE))
 
 
 def _parse_volume_spec(body: JsonObject) -> VolumeSpec:
@@ -104,7 +101,7 @@ def _parse_volume_spec(body: JsonObject) -> VolumeSpec:
         labels(body["Labels"]),
         spec["Group"],
         _parse_access_mode(spec.get("AccessMode")),
-        _AVAILABILITY.get(spec["Availability"], Availability.ACTIVE),
+        AVAILABILITY_BY_NAME.get(spec["Availability"], Availability.ACTIVE),
         tuple(VolumeSecret(item["Key"], item["Secret"]) for item in spec["Secrets"]),
         tuple(labels(item["Segments"]) for item in topology.get("Requisite", ())),
         tuple(labels(item["Segments"]) for item in topology.get("Preferred", ())),
@@ -116,7 +113,7 @@ def _parse_volume_spec(body: JsonObject) -> VolumeSpec:
 async def _create_volume(request: ApiRequest) -> Any:
     body = request.body("request.VolumeCreateBody")
     if request.api.requested < 42 or "ClusterVolumeSpec" not in body:
-        return await LOCAL["POST /volumes/create"](request)
+        return await volumes.create_volume(request)
     volume = (
         await request.ask(control.CreateVolume(_parse_volume_spec(body)), control.VolumeResult)
     ).volume
@@ -134,14 +131,14 @@ async def _update_volume(request: ApiRequest) -> None:
     version = request.parse_object_version("swarm object")
     body = request.body("request.VolumeUpdateBody")
     spec = resolve("volume", request.ref, await _fetch_cluster_volumes(request)).spec
-    availability = _AVAILABILITY.get(body["Spec"]["Availability"], spec.availability)
+    availability = AVAILABILITY_BY_NAME.get(body["Spec"]["Availability"], spec.availability)
     update = control.UpdateVolume(request.ref, version, replace(spec, availability=availability))
     await request.ask(update, control.VolumeResult)
 
 
 async def _remove_volume(request: ApiRequest) -> Any:
     if _is_local_volume_request(request):
-        return await LOCAL["DELETE /volumes/{ref}"](request)
+        return await volumes.remove_volume(request)
     try:
         volume = resolve("volume", request.ref, await _fetch_cluster_volumes(request))
     except ApiError as error:
@@ -157,8 +154,8 @@ async def _remove_volume(request: ApiRequest) -> Any:
 ROUTES: Routes = {
     "GET /volumes": _list_volumes,
     "POST /volumes/create": _create_volume,
+    "POST /volumes/prune": volumes.prune_volumes,
     "GET /volumes/{ref}": _inspect_volume,
     "PUT /volumes/{ref}": _update_volume,
     "DELETE /volumes/{ref}": _remove_volume,
 }
-"""The `/volumes` routes. They override the local volume routes with the same paths."""

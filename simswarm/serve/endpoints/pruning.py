@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from simswarm.docker.api.errors import ApiError
+from simswarm.docker.api.event_json import has_label
 from simswarm.docker.client.dates import parse_timestamp
-from simswarm.docker.client.filters import Filters, has_label
+from simswarm.docker.client.filters import Filters
 from simswarm.docker.flags import BadValue
 from simswarm.serve.request import ApiRequest
 from simswarm.swarm.base.time import Instant

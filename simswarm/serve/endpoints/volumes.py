@@ -12,7 +12,7 @@ from starlette.responses import Response
 from simswarm.docker.api.errors import ApiError
 from simswarm.runner.state.local_volumes import local_volume_to_json
 from simswarm.serve.endpoints.pruning import get_filter_values, has_labels, parse_bool_filter
-from simswarm.serve.request import ApiRequest, Routes, json_response, matches_pattern
+from simswarm.serve.request import ApiRequest, json_response, matches_pattern
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.worlds.sim.machine.volumes import ANONYMOUS_LABEL, LocalVolume, get_mounted_volumes
 
@@ -34,7 +34,8 @@ def build_volume_disk_usage(request: ApiRequest) -> list[JsonObject]:
     ]
 
 
-async def _list_volumes(request: ApiRequest) -> JsonObject:
+async def list_volumes(request: ApiRequest) -> JsonObject:
+    """List the local volumes that pass the request's filters."""
     filters = request.filters(("dangling", "driver", "label", "name"), 400)
     dangling = parse_bool_filter(filters, "dangling")
     names = get_filter_values(filters, "name")
@@ -56,11 +57,13 @@ def _find_volume(request: ApiRequest) -> LocalVolume:
     return request.daemon.volumes[request.ref]
 
 
-async def _inspect_volume(request: ApiRequest) -> JsonObject:
+async def inspect_volume(request: ApiRequest) -> JsonObject:
+    """Return the JSON of a local volume."""
     return local_volume_to_json(_find_volume(request), request.timestamp)
 
 
-async def _create_volume(request: ApiRequest) -> Response:
+async def create_volume(request: ApiRequest) -> Response:
+    """Create a local volume, unless a volume with the same name already exists."""
     body = request.body("request.VolumeCreateBody")
     name = body.get("Name")
     labels = body.get("Labels")
@@ -80,7 +83,8 @@ async def _create_volume(request: ApiRequest) -> Response:
     return json_response(local_volume_to_json(request.daemon.volumes[name], request.timestamp), 201)
 
 
-async def _remove_volume(request: ApiRequest) -> Response:
+async def remove_volume(request: ApiRequest) -> Response:
+    """Remove a local volume that no container mounts."""
     if request.ref in request.daemon.volumes or not request.parse_bool("force"):
         name = _find_volume(request).name
         if users := _find_containers_using(request, name):
@@ -89,7 +93,7 @@ async def _remove_volume(request: ApiRequest) -> Response:
     return Response(status_code=204)
 
 
-async def _prune_volumes(request: ApiRequest) -> JsonObject:
+async def prune_volumes(request: ApiRequest) -> JsonObject:
     """Remove unused volumes; since API 1.42 only anonymous ones, unless the filter `all` is set."""
     filters = request.filters(("all", "label", "label!"), 400)
     if request.api.requested >= 42 and not parse_bool_filter(filters, "all"):
@@ -105,12 +109,3 @@ async def _prune_volumes(request: ApiRequest) -> JsonObject:
         request.daemon.remove_volume(name, request.wall)
     request.daemon.emit_object_event("volume", "prune", "", request.wall, {"reclaimed": "0"})
     return {"VolumesDeleted": names, "SpaceReclaimed": 0}
-
-
-ROUTES: Routes = {
-    "GET /volumes": _list_volumes,
-    "POST /volumes/create": _create_volume,
-    "POST /volumes/prune": _prune_volumes,
-    "GET /volumes/{ref}": _inspect_volume,
-    "DELETE /volumes/{ref}": _remove_volume,
-}

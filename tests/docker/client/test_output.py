@@ -32,7 +32,7 @@ def printed(case) -> str:
             return services.format_service_list(objects, list_format)
         case "service ps" | "node ps" | "stack ps":
             no_trunc = command.parsed.is_set("no-trunc")
-            known = tasks.NamesById(names["sv"], names["nd"])
+            known = {**names["sv"], **names["nd"]}
             return tasks.format_task_list(objects, known, list_format, now, no_trunc=no_trunc)
         case "node ls":
             return nodes.format_node_list(objects, names["own"], list_format, root=names["root"])

@@ -10,7 +10,7 @@ from typing import Any
 
 from simswarm.docker import values
 from simswarm.docker.addresses import NodeAddresses
-from simswarm.docker.api.object_json import node_to_json
+from simswarm.docker.api.object_json import AVAILABILITY_BY_NAME, node_to_json
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import (
     Command,
@@ -35,7 +35,7 @@ from simswarm.docker.errors import NO_SUCH, NameNotResolved
 from simswarm.docker.flags import FORCE, PRETTY, Flag, FlagSet, ParsedArguments, make_choice_parser
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.objects import Node
-from simswarm.swarm.model.specs import Availability, NodeRole
+from simswarm.swarm.model.specs import NodeRole
 from simswarm.swarm.wire.control import (
     ClusterResult,
     GetCluster,
@@ -128,9 +128,7 @@ _ROLE = make_choice_parser(
     {role.name.lower(): role for role in NodeRole}, 'invalid Role: "{}"', any_case=True
 )
 _AVAILABILITY = make_choice_parser(
-    {state.name.lower(): state for state in Availability},
-    'invalid Availability: "{}"',
-    any_case=True,
+    AVAILABILITY_BY_NAME, 'invalid Availability: "{}"', any_case=True
 )
 
 

@@ -26,7 +26,7 @@ from simswarm.docker.client.commands.service_logs import LOGS
 from simswarm.docker.client.filters import SERVICES, TASKS, apply_filters
 from simswarm.docker.client.formatters.service_details import describe_service
 from simswarm.docker.client.formatters.services import format_service_list
-from simswarm.docker.client.formatters.tasks import NamesById, format_task_list
+from simswarm.docker.client.formatters.tasks import format_task_list
 from simswarm.docker.client.new_services import NewService
 from simswarm.docker.client.objects import (
     build_inspect_syntax,
@@ -155,12 +155,8 @@ def format_task_table(
         Refusal: A filter is invalid, or names a node that does not exist.
     """
     service_names = {service.id: service.spec.name for service in services}
-    resolve = not parsed.is_set("no-resolve")
-    names = (
-        NamesById(service_names, {node.id: node.hostname for node in nodes})
-        if resolve
-        else NamesById({}, {})
-    )
+    node_names = {node.id: node.hostname for node in nodes}
+    names = {} if parsed.is_set("no-resolve") else service_names | node_names
     filters = tuple(
         (key, _resolve_node_id(nodes, value) if key == "node" else value)
         for key, value in parsed.filters

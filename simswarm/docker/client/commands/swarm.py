@@ -16,6 +16,7 @@ from typing import Any
 
 from simswarm.docker import values
 from simswarm.docker.addresses import AddressOptions, Endpoint
+from simswarm.docker.api.object_json import AVAILABILITY_BY_NAME
 from simswarm.docker.client import operations
 from simswarm.docker.client.command import (
     Command,
@@ -33,7 +34,7 @@ from simswarm.docker.client.script import (
     run_with_error_prefix,
     send_request,
 )
-from simswarm.docker.client.spec_changes import NodeChange
+from simswarm.docker.client.spec_changes import NodeChange, without_none
 from simswarm.docker.errors import FROM_DAEMON, Refusal
 from simswarm.docker.flags import (
     DETACH,
@@ -362,7 +363,6 @@ class JoinCommand(Value, frozen=True):
 
 _ROTATE = FlagSet(Flag("rotate", "switch"), QUIET)
 _ADDRESSES = (Flag("advertise-addr"), Flag("listen-addr"), Flag("data-path-addr"))
-_AVAILABILITY = {state.name.lower(): state for state in Availability}
 
 
 def _parse_address_options(parsed: ParsedArguments) -> AddressOptions:
@@ -375,10 +375,10 @@ def _parse_address_options(parsed: ParsedArguments) -> AddressOptions:
 
 def _parse_availability(text: str) -> Availability:
     """Parse `--availability` of `init` and `join`, which is validated on the client side."""
-    if text.lower() not in _AVAILABILITY:
+    if text.lower() not in AVAILABILITY_BY_NAME:
         known = "only active, pause and drain are supported"
         raise BadRequest(f'invalid availability "{text}", {known}')
-    return _AVAILABILITY[text.lower()]
+    return AVAILABILITY_BY_NAME[text.lower()]
 
 
 def _parse_address_pools(text: str) -> tuple[IPv4Network, ...]:
@@ -455,7 +455,7 @@ def _parse_cluster_settings(parsed: ParsedArguments) -> Settings:
         **{field: parsed.convert_last(flag, read) for flag, (field, read) in _NUMBERS.items()},
         "external_cas": parsed.convert_all("external-ca", _parse_external_ca) or None,
     }
-    return {field: value for field, value in settings.items() if value is not None}
+    return without_none(settings)
 
 
 def _make_ca_command(parsed: ParsedArguments) -> Command:

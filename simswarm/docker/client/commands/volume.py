@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import Literal
 
 from simswarm.docker import values
-from simswarm.docker.api.object_json import SHARING, enum_name, volume_to_json
+from simswarm.docker.api.object_json import AVAILABILITY_BY_NAME, SHARING_BY_NAME, volume_to_json
 from simswarm.docker.client.command import (
     Command,
     CommandContext,
@@ -95,7 +95,8 @@ def _inspect_volumes(parsed: ParsedArguments, context: CommandContext) -> Script
 def _update_volume(parsed: ParsedArguments, context: CommandContext) -> Script[str]:
     """Implement `docker volume update`, which sends a request even if nothing changed."""
     volume = find_by_name_or_id("volume", (yield from list_volumes()), parsed.args[0])
-    availability = _AVAILABILITY.get(parsed.last("availability") or "", volume.spec.availability)
+    name = parsed.last("availability") or ""
+    availability = AVAILABILITY_BY_NAME.get(name, volume.spec.availability)
     spec = replace(volume.spec, availability=availability)
     yield from send_request(UpdateVolume(volume.id, volume.meta.version, spec), VolumeResult)
     return ""
@@ -170,8 +171,6 @@ _CREATE = FlagSet(
 )
 _KINDS: Mapping[str, Literal["mount", "block"]] = {"mount": "mount", "block": "block"}
 _SCOPES = {"multi": Scope.MULTI}
-_SHARING = {word: sharing for sharing, word in SHARING.items()}
-_AVAILABILITY = {enum_name(state): state for state in Availability}
 
 
 def is_cluster_volume_requested(parsed: ParsedArguments) -> bool:
@@ -207,7 +206,7 @@ def _build_volume_spec(name: str, parsed: ParsedArguments) -> VolumeSpec:
     access = AccessMode(
         _KINDS.get(parsed.last("type") or "block", ""),
         _SCOPES.get(parsed.last("scope") or "", Scope.SINGLE),
-        _SHARING.get(parsed.last("sharing") or "", Sharing.NONE),
+        SHARING_BY_NAME.get(parsed.last("sharing") or "", Sharing.NONE),
     )
     secrets = parsed.convert_all("secret", values.parse_key_value)
     options = labels(dict(parsed.convert_all("opt", values.parse_key_value)))
@@ -217,7 +216,7 @@ def _build_volume_spec(name: str, parsed: ParsedArguments) -> VolumeSpec:
         labels(dict(parsed.convert_all("label", values.parse_key_value))),
         parsed.last("group") or "",
         access,
-        _AVAILABILITY.get(parsed.last("availability") or "", Availability.ACTIVE),
+        AVAILABILITY_BY_NAME.get(parsed.last("availability") or "", Availability.ACTIVE),
         tuple(VolumeSecret(key, id) for key, id in labels(dict(secrets))),
         required_bytes=max(parsed.convert_last("required-bytes", values.parse_size) or 0, 0),
         limit_bytes=max(parsed.convert_last("limit-bytes", values.parse_size) or 0, 0),

@@ -6,7 +6,6 @@ Source: docker/cli cli/command/task/print.go, formatter.go.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
 
 from simswarm.docker.client.formatters.table import Columns, format_list
 from simswarm.docker.flags import ListFormat
@@ -28,22 +27,18 @@ TASKS = Columns(
 )
 
 
-class NamesById(NamedTuple):
-    """Service and node names by ID. An ID without a name is printed as it is."""
-
-    services: Mapping[str, str]
-    nodes: Mapping[str, str]
-
-
 def format_task_list(
     tasks: Sequence[JsonMapping],
-    names: NamesById,
+    names: Mapping[str, str],
     list_format: ListFormat,
     now: Instant,
     *,
     no_trunc: bool = False,
 ) -> str:
-    """Format tasks as a table, sorted by name and, within a slot, newest first."""
+    """Format tasks as a table, sorted by name and, within a slot, newest first.
+
+    `names` has the service and node names by ID. An ID without a name is printed as it is.
+    """
     named = [(_format_task_name(task, names), task) for task in tasks]
     named.sort(key=lambda pair: -parse_rfc3339(pair[1]["CreatedAt"]))
     named.sort(key=lambda pair: natural_sort_key(pair[0]))
@@ -57,13 +52,13 @@ def format_task_list(
     return format_list(TASKS, rows, list_format)
 
 
-def _format_task_name(task: JsonMapping, names: NamesById) -> str:
-    service = names.services.get(task["ServiceID"], task["ServiceID"])
+def _format_task_name(task: JsonMapping, names: Mapping[str, str]) -> str:
+    service = names.get(task["ServiceID"], task["ServiceID"])
     return f"{service}.{task.get('Slot') or task.get('NodeID', '')}"
 
 
 def _build_task_row(
-    task: JsonMapping, names: NamesById, now: Instant, *, no_trunc: bool
+    task: JsonMapping, names: Mapping[str, str], now: Instant, *, no_trunc: bool
 ) -> JsonMapping:
     status = task["Status"]
     image = task["Spec"]["ContainerSpec"]["Image"]
@@ -76,7 +71,7 @@ def _build_task_row(
         "ID": task["ID"] if no_trunc else task["ID"][:SHORT_ID],
         "_ID": task["ID"],
         "Image": image if no_trunc else strip_image_digest(image),
-        "Node": names.nodes.get(task.get("NodeID", ""), task.get("NodeID", "")),
+        "Node": names.get(task.get("NodeID", ""), task.get("NodeID", "")),
         "DesiredState": task["DesiredState"].capitalize(),
         "CurrentState": f"{status['State'].capitalize()} {since}",
         "Error": f'"{error}"' if error else "",

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from simswarm.docker.addresses import Endpoint
 from simswarm.docker.client.formatters.table import LABELS, Columns, align_columns, format_list
 from simswarm.docker.flags import FILTER, FORMAT, QUIET, Flag, FlagSet, ParsedArguments, go_quote
 from simswarm.docker.units import (
@@ -83,20 +84,16 @@ def _build_row(container: JsonObject, now: Instant, *, truncate: bool) -> JsonOb
 
 def _format_ports(ports: Sequence[JsonObject]) -> str:
     return ", ".join(
-        f"{_join_host_port(port['IP'], port['PublicPort'])}->{port['PrivatePort']}/{port['Type']}"
+        f"{Endpoint(port['IP'], port['PublicPort'])}->{port['PrivatePort']}/{port['Type']}"
         for port in ports
     )
-
-
-def _join_host_port(address: str, port: int | str) -> str:
-    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
 
 async def _list_ports(invocation: Invocation, parsed: ParsedArguments) -> int:
     name, *selection = parsed.args
     container = await DaemonClient(invocation).call("GET /containers/{ref}/json", name)
     bindings = [
-        (port, _join_host_port(binding["HostIp"], binding["HostPort"]))
+        (port, str(Endpoint(binding["HostIp"], int(binding["HostPort"]))))
         for port, port_bindings in container["NetworkSettings"]["Ports"].items()
         for binding in port_bindings
     ]
