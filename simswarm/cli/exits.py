@@ -64,6 +64,15 @@ class PlantedBugCrashed(Exception):
     """Raised when a scenario's planted bug aborts a run, which is a failure of that scenario."""
 
 
+@contextlib.contextmanager
+def as_usage_error(kind: type[Exception], prefix: str = "") -> Iterator[None]:
+    """Raise `InvalidUsage` for an error of this kind, with `prefix` before its message."""
+    try:
+        yield
+    except kind as error:
+        raise InvalidUsage(f"{prefix}{error}") from None
+
+
 def refuse_options(reason: str, options: Mapping[str, object]) -> None:
     """Raise a usage error if the user passed any of the given options, which would have no effect.
 

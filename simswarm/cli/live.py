@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from simswarm.cli import show
-from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, print_failure
+from simswarm.cli.exits import LIVE, VERDICTS, InvalidUsage, as_usage_error, print_failure
 from simswarm.cli.help import Command
 from simswarm.cli.live_setup import (
     ALLOW_PRIVILEGES,
@@ -599,7 +599,5 @@ def _report_run(
 def _get_state_directory(name: str, dir: Path | None) -> StateFolder:
     from simswarm.live.supervisor.state import DEFAULT_ROOT, StateFolder
 
-    try:
+    with as_usage_error(InvalidSpec):
         return StateFolder(name, dir or DEFAULT_ROOT)
-    except InvalidSpec as error:
-        raise InvalidUsage(error.message) from None

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.exits import InvalidUsage, as_usage_error
 from simswarm.cli.variables import build_variable_overrides, redact_secret_options
 from simswarm.files.userfiles import check_outputs
 from simswarm.quoting import format_path
@@ -82,10 +82,8 @@ def read_seeds(text: str, *, start: int = 1, is_limited: bool = True) -> range:
     """Parse `--seeds N` or `--seeds A..B`, with the arguments of `parse_seed_range`."""
     from simswarm.scenario.grammar.quantities import parse_seed_range
 
-    try:
+    with as_usage_error(ValueError, f"--seeds {text}: "):
         return parse_seed_range(text, start=start, is_limited=is_limited)
-    except ValueError as error:
-        raise InvalidUsage(f"--seeds {text}: {error}") from None
 
 
 def build_overrides(
@@ -122,10 +120,8 @@ def parse_duration_option(text: str, flag: str) -> int:
 
     if text.strip().startswith("-"):
         raise InvalidUsage(f"{flag} {text}: the value must not be negative")
-    try:
+    with as_usage_error(ValueError, f"{flag} {text}: "):
         return parse_duration(text)
-    except ValueError as error:
-        raise InvalidUsage(f"{flag} {text}: {error}") from None
 
 
 def check_run_outputs(out: Path | None, trace: Path | None) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from simswarm.cli.exits import InvalidUsage, handle_errors
+from simswarm.cli.exits import InvalidUsage, as_usage_error, handle_errors
 from simswarm.cli.options import SEED, SET, build_overrides
 from simswarm.cli.show import print_file_warnings
 from simswarm.cli.state import print_json, print_status, put, state
@@ -110,7 +110,7 @@ def serve(
     if sys.platform == "win32":
         raise InvalidUsage("simswarm serve needs Unix sockets: use WSL")
     from simswarm.serve.server import ListenAddresses, Server, Tls
-    from simswarm.serve.session import Session, load_served_scenario
+    from simswarm.serve.session import Session, load_served_scenario, parse_speed
     from simswarm.worlds.live.open_files import raise_open_files_limit
 
     tls = Tls(tls_cert, tls_key, tls_ca) if tcp and tls_cert and tls_key and tls_ca else None
@@ -123,7 +123,8 @@ def serve(
     addresses = ListenAddresses(
         socket, socket_dir, None if tcp is None else _parse_tcp_address(tcp), tls, names
     )
-    factor = _parse_speed_option(speed)
+    with as_usage_error(ValueError, "--speed: "):
+        factor = parse_speed(speed)
     changes = build_overrides(set, env, env_file)
     changes |= {"cluster.formed": False} if no_swarm else {}
     scenario = load_served_scenario(file, changes | ({} if seed is None else {"seed": seed}))
@@ -142,15 +143,6 @@ def serve(
             if record is not None and server.has_served:
                 _save_recording(record, session.recording())
         print_status(f"stopped at {session.now / 1e9:.1f} s, digest {session.world.digest}")
-
-
-def _parse_speed_option(text: str) -> float:
-    from simswarm.serve.session import parse_speed
-
-    try:
-        return parse_speed(text)
-    except ValueError as error:
-        raise InvalidUsage(f"--speed: {error}") from None
 
 
 def _parse_allowed_hosts(names: list[str], tcp: str | None) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ import typer
 from simswarm.cli.bundles import BUNDLE, open_bundle
 from simswarm.cli.exits import (
     InvalidUsage,
+    as_usage_error,
     handle_errors,
 )
 from simswarm.cli.options import parse_duration_option
@@ -89,10 +90,8 @@ def trace(
 def _check_kind(pattern: str) -> None:
     from simswarm.swarm.base.trace.kinds import match_kinds
 
-    try:
+    with as_usage_error(InvalidSpec, "--kind: "):
         match_kinds(pattern)
-    except InvalidSpec as error:
-        raise InvalidUsage(f"--kind: {error.message}") from None
 
 
 def _check_node(node: str, bundle: Bundle) -> None:
