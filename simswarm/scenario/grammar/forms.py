@@ -13,6 +13,7 @@ Errors are located in the file by `translate.py`, and their codes are explained 
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Annotated, Any, ClassVar, TypeAlias, TypeVar
 
 from pydantic import (
@@ -59,23 +60,18 @@ def parse_each(read: Callable[[object], T], values: Sequence[object]) -> tuple[T
     return tuple(results)
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class CustomSyntax:
     """Annotation for a field with its own parser, serializer and JSON Schema."""
 
-    def __init__(
-        self,
-        read: Callable[[object], Any],
-        write: Callable[[Any], Any] | None,
-        schema: JsonSchema,
-    ) -> None:
-        self._read = read
-        self._write = write
-        self._schema = schema
+    read: Callable[[object], Any]
+    write: Callable[[Any], Any] | None
+    schema: JsonSchema
 
     def __get_pydantic_core_schema__(
         self, source: Any, handler: GetCoreSchemaHandler
     ) -> CoreSchema:
-        writer = self._write and core_schema.plain_serializer_function_ser_schema(self._write)
+        writer = self.write and core_schema.plain_serializer_function_ser_schema(self.write)
         return core_schema.no_info_plain_validator_function(
             self._parse_if_needed, serialization=writer
         )
@@ -83,10 +79,10 @@ class CustomSyntax:
     def __get_pydantic_json_schema__(
         self, schema: CoreSchema, handler: GetJsonSchemaHandler
     ) -> JsonSchema:
-        return dict(self._schema)
+        return dict(self.schema)
 
     def _parse_if_needed(self, value: object) -> Any:
-        return value if isinstance(value, Value) else self._read(value)
+        return value if isinstance(value, Value) else self.read(value)
 
 
 class OneOrMany:

@@ -129,12 +129,8 @@ def _list_references(
 
 def _find_duplicate_flow_names(reading: Reading) -> Iterator[Problem]:
     names = [flow.name for flow in reading.scenario.traffic]
-    for index, name in enumerate(names):
-        if name is not None and names.index(name) < index:
-            hint = f"flow number {names.index(name) + 1} already has this name"
-            yield reading.document.problem(
-                "E122", f"the name '{name}' is already in use", ("traffic", index, "name"), hint
-            )
+    for index in range(len(names)):
+        yield from reading.find_name_conflict("flow", names, ("traffic", index, "name"))
 
 
 def _report_unknown_service(

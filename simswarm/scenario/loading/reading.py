@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from simswarm.files.problems import Place
+from simswarm.files.problems import Place, Problem
 from simswarm.files.yamltext import Document, Path
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Scenario
@@ -39,6 +39,15 @@ class Reading(NamedTuple):
                         return self.document.place(where, key=True)
                     return self.document.within(where, candidate.index(text), len(text))
         return self.document.place(path)
+
+    def find_name_conflict(
+        self, noun: str, names: Sequence[str | None], path: tuple[str, int, str]
+    ) -> Iterator[Problem]:
+        """Yield an error if an earlier item of a list has the name or id that is at this path."""
+        _, index, key = path
+        if (name := names[index]) is not None and (first := names.index(name)) < index:
+            hint = f"{noun} number {first + 1} already has this {key}"
+            yield self.document.problem("E122", f"the {key} '{name}' is already in use", path, hint)
 
     def value(self, path: Path) -> Any:
         """Return the value at a path; parts of the path that don't exist are skipped."""
