@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 
 from simswarm.audits.experiments.observation import Observation
 from simswarm.audits.services.profiles import Profile
@@ -26,15 +27,13 @@ from simswarm.scenario.programs.services import Services
 from simswarm.swarm.model.specs import UpdateOrder
 
 
+@dataclass(slots=True, eq=False, repr=False)
 class Interactions:
     """The ways in which the services of one stack affect each other."""
 
-    def __init__(
-        self, scenario: Scenario, services: Services, profiles: Mapping[str, Profile]
-    ) -> None:
-        self._scenario = scenario
-        self._services = services
-        self._profiles = profiles
+    scenario: Scenario
+    services: Services
+    profiles: Mapping[str, Profile]
 
     def find_involved(self, service: str, route: Route | None = None) -> frozenset[str]:
         """Return a service and all services that decide where and whether its tasks can run.
@@ -49,7 +48,7 @@ class Interactions:
         for name in queue:
             if name not in involved:
                 involved.add(name)
-                queue += self._list_neighbors(self._profiles[name])
+                queue += self._list_neighbors(self.profiles[name])
         return frozenset(involved)
 
     def may_lack_capacity(self, service: str, baseline: Observation | None) -> bool:
@@ -57,7 +56,7 @@ class Interactions:
 
         Only `start-first` needs capacity beyond that which the service already has.
         """
-        profile = self._profiles[service]
+        profile = self.profiles[service]
         extra_tasks = [
             min(config.parallelism or profile.tasks, profile.tasks)
             for config in (profile.spec.update, profile.spec.rollback)
@@ -80,9 +79,9 @@ class Interactions:
     def _compute_free_resources(self, baseline: Observation) -> dict[str, Counter[str]]:
         free = {
             machine.name: Counter(get_resource_amounts(machine.description.resources))
-            for machine in self._scenario.cluster.machines
+            for machine in self.scenario.cluster.machines
         }
-        for name, profile in self._profiles.items():
+        for name, profile in self.profiles.items():
             for node in baseline.services[name].nodes:
                 free[node] -= Counter(get_resource_amounts(profile.spec.task.reservations))
         return free
@@ -90,9 +89,9 @@ class Interactions:
     def _list_neighbors(self, profile: Profile) -> Iterator[str]:
         """Yield a service's quorum, the services that it needs, and its rivals for a host port."""
         yield from profile.quorum
-        yield from self._resolve(self._scenario.applications.get(profile.name, Application()).needs)
+        yield from self._resolve(self.scenario.applications.get(profile.name, Application()).needs)
         if ports := host_ports(profile.spec):
-            for other in self._profiles.values():
+            for other in self.profiles.values():
                 if ports & host_ports(other.spec) and set(profile.nodes) & set(other.nodes):
                     yield other.name
 
@@ -105,12 +104,12 @@ class Interactions:
             for call in Application.model_validate(settings).calls or ():
                 yield from self._resolve(call.names)
         # A proxy may discover its backends through a service that has the Docker socket.
-        socket_proxies = self._services.socket_proxies
+        socket_proxies = self.services.socket_proxies
         for name in route.path[:-1]:
-            mentions = find_service_references(self._profiles[name].spec, self._services)
+            mentions = find_service_references(self.profiles[name].spec, self.services)
             yield from self._resolve(socket_proxies & {mention.host for mention in mentions})
 
     def _resolve(self, hosts: Iterable[str]) -> Iterator[str]:
         """Yield the name of each service that has one of these names or aliases."""
         for host in hosts:
-            yield from (service.name for service in self._services.find_by_name_or_alias(host))
+            yield from (service.name for service in self.services.find_by_name_or_alias(host))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from concurrent.futures import Executor, as_completed
 
 from simswarm.audits.experiments.observation import Job, Observation, observe
@@ -24,21 +24,17 @@ class JobRunner:
     def __init__(self, pool: Executor, progress: Progress | None = None) -> None:
         self._pool = pool
         self._progress = progress
-        self._observations: dict[Job, Observation] = {}
+        self.observations: dict[Job, Observation] = {}
+        """The result of each job that has finished, also after Ctrl-C."""
         self.phase = ""
         """The name of the audit's current phase, for the progress callback."""
 
-    @property
-    def observations(self) -> Mapping[Job, Observation]:
-        """The result of each job that has finished, also after Ctrl-C."""
-        return self._observations
-
     def run(self, jobs: Iterable[Job]) -> None:
         """Run the jobs that have no observation yet, and wait for them."""
-        new = [job for job in dict.fromkeys(jobs) if job not in self._observations]
-        planned = len(self._observations) + len(new)
+        new = [job for job in dict.fromkeys(jobs) if job not in self.observations]
+        planned = len(self.observations) + len(new)
         futures = {self._pool.submit(observe, job): job for job in new}
         for future in as_completed(futures):
-            self._observations[futures[future]] = get_job_result(future)
+            self.observations[futures[future]] = get_job_result(future)
             if self._progress is not None:
-                self._progress(len(self._observations), planned, self.phase)
+                self._progress(len(self.observations), planned, self.phase)
