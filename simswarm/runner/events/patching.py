@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import Any, TypeAlias
+from typing import TypeAlias
 
 from simswarm.docker.client import Done
 from simswarm.report.sentences import format_span
@@ -32,6 +32,7 @@ from simswarm.runner.state.event_log import Command
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.time import SECOND, Duration, Instant
+from simswarm.swarm.base.trace.committed import AvailabilityName
 from simswarm.swarm.base.trace.scenario import PatchAdvanced, PatchStepName
 from simswarm.swarm.model.defaults import UPDATE_MONITOR
 from simswarm.swarm.model.objects import NodeState, TaskState
@@ -149,8 +150,20 @@ class PatchRunner:
             self._view.event_times.undo(id, self._world.t)
         self._on_end(event, self._world.t)
 
-    def _record_step(self, event: Event, name: str, step: PatchStepName, **details: Any) -> None:
-        self._world.observe(name, PatchAdvanced(event=event.id, step=step, **details))
+    def _record_step(
+        self,
+        event: Event,
+        name: str,
+        step: PatchStepName,
+        *,
+        down: float | None = None,
+        availability: AvailabilityName | None = None,
+        message: str | None = None,
+    ) -> None:
+        record = PatchAdvanced(
+            event=event.id, step=step, down=down, availability=availability, message=message
+        )
+        self._world.observe(name, record)
 
     # ── one node ─────────────────────────────────────────────────────────────────────────────
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import IntEnum
-from typing import Literal, cast
+from typing import Literal
 
 from simswarm.swarm.base.engine import NO_OPTIONS, ContainerOptions, HealthCheck
 from simswarm.swarm.base.time import Duration
@@ -224,7 +224,15 @@ ServiceMode = Replicated | Global | ReplicatedJob | GlobalJob
 
 def format_mode(mode: ServiceMode) -> ModeName:
     """Return Docker's name for a service mode, such as `replicated-job`."""
-    return cast("ModeName", mode.__struct_config__.tag)
+    match mode:
+        case Replicated():
+            return "replicated"
+        case Global():
+            return "global"
+        case ReplicatedJob():
+            return "replicated-job"
+        case GlobalJob():
+            return "global-job"
 
 
 def get_desired_task_count(mode: ServiceMode) -> int | None:

@@ -356,13 +356,18 @@ def _build_subnet_configs(
         if _subnet_contains(second, first) or _subnet_contains(first, second):
             raise UsageError("multiple overlapping subnet configuration is not supported")
     configs = [Subnet(text) for text in subnets]
-    for field, texts, preposition in (("range", ranges, "on"), ("gateway", gateways, "for")):
-        for text in texts:
-            index = _find_subnet(text, subnets, field)
-            if earlier := getattr(configs[index], field):
-                details = f"({text}, {earlier}) {preposition} the same subnet ({subnets[index]})"
-                raise UsageError(f"cannot configure multiple {field}s {details}", text)
-            configs[index] = replace(configs[index], **{field: text})
+    for text in ranges:
+        index = _find_subnet(text, subnets, "range")
+        if configs[index].range:
+            details = f"({text}, {configs[index].range}) on the same subnet ({subnets[index]})"
+            raise UsageError(f"cannot configure multiple ranges {details}", text)
+        configs[index] = replace(configs[index], range=text)
+    for text in gateways:
+        index = _find_subnet(text, subnets, "gateway")
+        if configs[index].gateway:
+            details = f"({text}, {configs[index].gateway}) for the same subnet ({subnets[index]})"
+            raise UsageError(f"cannot configure multiple gateways {details}", text)
+        configs[index] = replace(configs[index], gateway=text)
     return tuple(configs)
 
 
