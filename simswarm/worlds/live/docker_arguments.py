@@ -12,7 +12,6 @@ from simswarm.swarm.base.engine import (
     ContainerOptions,
     HealthCheck,
 )
-from simswarm.worlds.sim.machine.volumes import get_mount_options
 
 
 def build_host_options(options: ContainerOptions) -> dict[str, Any]:
@@ -43,6 +42,14 @@ def build_host_options(options: ContainerOptions) -> dict[str, Any]:
 def mount(spec: ContainerMount) -> dict[str, Any]:
     """Convert a mount to its Engine API representation."""
     options = dict(spec.options)
+
+    def options_with_prefix(prefix: str) -> dict[str, str]:
+        return {
+            key.removeprefix(prefix): value
+            for key, value in options.items()
+            if key.startswith(prefix)
+        }
+
     return _drop_empty_values(
         Type=spec.kind,
         Source=spec.source,
@@ -53,10 +60,10 @@ def mount(spec: ContainerMount) -> dict[str, Any]:
         ),
         VolumeOptions=_drop_empty_values(
             NoCopy="volume.nocopy" in options,
-            Labels=get_mount_options(spec, "labels."),
+            Labels=options_with_prefix("labels."),
             Subpath=options.get("volume.subpath"),
             DriverConfig=_drop_empty_values(
-                Name=options.get("driver"), Options=get_mount_options(spec, "driver_opts.")
+                Name=options.get("driver"), Options=options_with_prefix("driver_opts.")
             ),
         ),
         TmpfsOptions=_drop_empty_values(

@@ -43,16 +43,15 @@ def get_mounted_volumes(container: Container) -> dict[str, ContainerMount]:
     return {get_volume_name(container, mount): mount for mount in mounts if mount.kind == "volume"}
 
 
-def get_mount_options(mount: ContainerMount, prefix: str) -> dict[str, str]:
-    """Return the mount's options whose names start with `prefix`, without that prefix."""
-    return {
-        key.removeprefix(prefix): value for key, value in mount.options if key.startswith(prefix)
-    }
-
-
 def build_implicit_volume(name: str, mount: ContainerMount, at: Instant) -> LocalVolume:
     """Build the volume that a mount creates implicitly if it doesn't exist on the node."""
-    labels = get_mount_options(mount, "labels.") | ({} if mount.source else {ANONYMOUS_LABEL: ""})
+
+    def options_with_prefix(prefix: str) -> dict[str, str]:
+        options = mount.options
+        return {key.removeprefix(prefix): value for key, value in options if key.startswith(prefix)}
+
+    labels = options_with_prefix("labels.") | ({} if mount.source else {ANONYMOUS_LABEL: ""})
     driver = dict(mount.options).get("driver") or "local"
-    options = get_mount_options(mount, "driver_opts.")
-    return LocalVolume(name, at, driver, labels or None, options or None)
+    return LocalVolume(
+        name, at, driver, labels or None, options_with_prefix("driver_opts.") or None
+    )

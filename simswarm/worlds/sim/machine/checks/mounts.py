@@ -33,7 +33,6 @@ from simswarm.worlds.sim.machine.checks.syntax import (
     is_integer,
     is_valid_size_string,
 )
-from simswarm.worlds.sim.machine.volumes import get_mount_options, get_volume_path
 
 _INVALID = 'invalid mount config for type "{}": '
 NO_SOURCE_TEXT = "bind source path does not exist"
@@ -147,7 +146,7 @@ def check_volumes_with_driver(config: ContainerConfig, machine: Machine) -> Iter
 def check_volume_devices(config: ContainerConfig, machine: Machine) -> Iterator[Refusal]:
     """Refuse a volume whose `device` option is empty, or binds a directory that doesn't exist."""
     for mount in filter(_is_local_volume, config.mounts):
-        options = machine.volumes.get(mount.source, get_mount_options(mount, _OPTION))
+        options = machine.volumes.get(mount.source, _get_driver_options(mount))
         device = options.get("device")
         path = _get_volume_path(mount)
         is_bind = "bind" in options.get("o", "").split(",")
@@ -163,13 +162,13 @@ def create_volumes(config: ContainerConfig, machine: Machine) -> None:
     """Add the named volumes of a new container to its machine."""
     for mount in filter(_is_local_volume, config.mounts):
         if mount.source:
-            machine.volumes.setdefault(mount.source, get_mount_options(mount, _OPTION))
+            machine.volumes.setdefault(mount.source, _get_driver_options(mount))
 
 
 def _check_new_volume(mount: ContainerMount, machine: Machine) -> Iterator[Refusal]:
     if _is_local_volume(mount) and mount.source not in machine.volumes:
         name = mount.source or "ID"
-        for reason in _find_volume_errors(name, get_mount_options(mount, _OPTION), machine):
+        for reason in _find_volume_errors(name, _get_driver_options(mount), machine):
             yield refuse(_KEY, "create {}: {}", name, reason)
             return
 
@@ -200,8 +199,14 @@ def _has_volume_driver_config(mount: ContainerMount) -> bool:
     return any(key == "driver" or key.startswith(_OPTION) for key, _ in mount.options)
 
 
+def _get_driver_options(mount: ContainerMount) -> dict[str, str]:
+    return {
+        key.removeprefix(_OPTION): value for key, value in mount.options if key.startswith(_OPTION)
+    }
+
+
 def _get_volume_path(mount: ContainerMount) -> str:
-    return get_volume_path(mount.source or "ID")
+    return f"{DATA_ROOT}/volumes/{mount.source or 'ID'}/_data"
 
 
 # ── secrets, configs, and the places of mounts ───────────────────────────────────────────────
