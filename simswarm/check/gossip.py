@@ -16,6 +16,8 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import NamedTuple
 
+import msgspec
+
 from simswarm.check.invariant import Invariant, stop_invariants
 from simswarm.swarm.base.effects import Channel, Deliver, Effect, Input, Observe, Send
 from simswarm.swarm.base.time import SECOND, Instant
@@ -38,8 +40,8 @@ from simswarm.swarm.gossip.networkdb import (
     TableEvent,
 )
 from simswarm.swarm.gossip.probe import Ack
-from simswarm.swarm.model.versions import get_version_rules
-from simswarm.swarm.node.networks import ENDPOINTS
+from simswarm.swarm.model.versions import Rules, get_version_rules
+from simswarm.swarm.node.networks import ENDPOINTS, EndpointRow
 from simswarm.swarm.node.node import Node
 from simswarm.swarm.wire import codec
 from simswarm.worlds.sim.driver import Host, Observer
@@ -87,7 +89,7 @@ class _TrackedNode:
     name: str
     agent: GossipAgent
     discovery: ServiceDiscovery
-    remembers_failed_nodes: bool
+    rules: Rules
     failed: frozenset[str] = frozenset()
     """The names of the nodes that NetworkDB regards as failed, if it remembers them."""
     members: dict[str, _MemberView] = field(default_factory=dict)
@@ -132,12 +134,12 @@ class GossipMonitor(Observer):
         if node is None or node.agent is not networks.gossip:
             rules = get_version_rules(host.config.description.engine_version)
             node = self._nodes[host.name] = _TrackedNode(
-                host.name, networks.gossip, networks.discovery, rules.remembers_failed_nodes
+                host.name, networks.gossip, networks.discovery, rules
             )
         try:
             received = _decode_received_message(node.agent, step_input, effects)
             self._check_member_list(node, received, host)
-            if node.remembers_failed_nodes and (node.failed or node.agent.db.has_failed):
+            if node.rules.remembers_failed_nodes and (node.failed or node.agent.db.has_failed):
                 self._check_hidden_entries(node, received)
             self._check_table_entries(node, received)
             self._check_sent_packets(node, effects)
@@ -284,7 +286,9 @@ class GossipMonitor(Observer):
                 self._check_rule(HIDDEN, entry_key not in in_use, text, node.name, entry_key)
             elif entry_key in node.entries and not entry.is_deleted:
                 text = "{} did not restore the entry {} when its owner returned"
-                self._check_rule(HIDDEN, entry_key in in_use, text, node.name, entry_key)
+                is_disabled = msgspec.json.decode(entry.value, type=EndpointRow).is_disabled
+                holds = is_disabled or entry_key in in_use
+                self._check_rule(HIDDEN, holds, text, node.name, entry_key)
 
     def _check_table_entries(self, node: _TrackedNode, received_message: _DecodedMessage) -> None:
         db = node.agent.db
@@ -294,7 +298,7 @@ class GossipMonitor(Observer):
             if entry is None:
                 # The entry may have been stored and queued, then removed because its owner died.
                 node.sent[entry_key] = 0
-                is_applied = event.change is Change.DELETE
+                is_applied = event.change is Change.DELETE and not node.rules.tolerates_reordering
             else:
                 is_applied = entry.time >= event.time
             if is_applied:
@@ -333,7 +337,13 @@ class GossipMonitor(Observer):
         is_same_version = before is not None and before.time == entry.time
         if entry.owner == node.agent.name or not is_same_version:
             node.sent[entry_key] = 0
-        if entry.owner == node.agent.name or is_same_version:
+        if entry.owner == node.agent.name:
+            return
+        if before is not None and is_same_version:
+            if node.rules.tolerates_reordering:
+                text = "{} made a tombstone for {}; expected only tombstones issued by the owner"
+                holds = entry.is_deleted == before.is_deleted
+                self._check_rule(NEWEST, holds, text, node.name, entry_key)
             return
         was_sent = event is not None and (event.owner, event.time) == (entry.owner, entry.time)
         is_newer = before is None or entry.time > before.time

@@ -253,12 +253,22 @@ class LateLeave(OutcomeCheck):
 
 
 def test_false_tombstones_are_exempt_only_if_their_owner_has_left_the_network(monkeypatch):
-    away = swarm(12, "{at: 2s, scale: {web: 0}}", "{at: 8s, scale: {web: 2}}")
+    old = "workers: 1, engine: '28'"
+    away = swarm(12, "{at: 2s, scale: {web: 0}}", "{at: 8s, scale: {web: 2}}", cluster=old)
     messages, outcome = run(monkeypatch, away, LateLeave, TABLES, REQUESTS)
     assert (messages, outcome["quirks"]) == ([], ["false tombstone"])
-    (message,), outcome = run(monkeypatch, SMALLER, LateLeave, TABLES)
+    stays = swarm(7, "{at: 3s, scale: {web: 2}}", cluster=old)
+    (message,), outcome = run(monkeypatch, stays, LateLeave, TABLES)
     assert "the routing tables of m1 are incorrect (missing: on front" in message
     assert outcome["quirks"] == []
+
+
+def test_false_tombstones_are_a_violation_once_they_are_fixed(monkeypatch):
+    away = swarm(12, "{at: 2s, scale: {web: 0}}", "{at: 8s, scale: {web: 2}}")
+    monkeypatch.setattr(checks, "CHECKS", (LateLeave, TABLES))
+    invariants = run_checked(away).invariants
+    messages = [violation.message for one in invariants for violation in one.violations]
+    assert "m1 made a tombstone for" in "".join(messages)
 
 
 @pytest.mark.slow

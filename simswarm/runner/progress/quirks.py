@@ -20,10 +20,9 @@ class Quirk(Enum):
 
     # networks
     FALSE_TOMBSTONE = (
-        "A node that receives a peer's network leave event late also deletes the entries that the "
-        "peer has written since it rejoined.",
-        "libnetwork networkdb/networkdb.go (deleteNodeNetworkEntries); moby/moby#47728, fixed in "
-        "Engine 25.0.13 and 29.0",
+        "Before Engine 29.0, except in 25.0 since 25.0.13, a node that receives a peer's network "
+        "leave event late also deletes the entries that the peer has written since it rejoined.",
+        "libnetwork networkdb/networkdb.go (deleteNodeNetworkEntries); moby/moby#47728",
     )
     OLD_GOSSIP_NAME = (
         "A node drops a restarted peer if it receives the peer's old gossip name after the new "

@@ -146,6 +146,7 @@ class GossipAgent:
         members: MemberObserver | None = None,
         tuning: Tuning = DOCKER,
         remembers_failed_nodes: bool = False,
+        tolerates_reordering: bool = False,
     ) -> None:
         """Create an agent that is the only member of its group.
 
@@ -160,6 +161,7 @@ class GossipAgent:
             members: An optional observer of the state changes of other members.
             tuning: The settings of the failure detector; Docker's by default.
             remembers_failed_nodes: Hide the entries of a failed node instead of erasing them.
+            tolerates_reordering: Apply Docker's fixes for events that arrive out of order.
         """
         self.name = name
         self._address = address
@@ -167,7 +169,13 @@ class GossipAgent:
         self._entropy = entropy
         self._observer = members
         self.keys = KeyRing()
-        self.db = NetworkDB(name, address, tables, remembers_failed_nodes=remembers_failed_nodes)
+        self.db = NetworkDB(
+            name,
+            address,
+            tables,
+            remembers_failed_nodes=remembers_failed_nodes,
+            tolerates_reordering=tolerates_reordering,
+        )
         self.members = MemberList(name, address, entropy.fork("members"), self, now, tuning)
         self._sequence = 0
         self._probe: Probe | None = None

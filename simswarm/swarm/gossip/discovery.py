@@ -11,7 +11,8 @@ builds the DNS records that it serves to its containers, and its own load balanc
 A task that is about to stop is disabled first: its names are removed, and its weight becomes 0.
 
 These quirks of Docker 20.10 are reproduced:
-- A record that is already *disabled* when a node first receives it counts as enabled.
+- A record that is already *disabled* when a node first receives it counts as enabled (until 29.0,
+  and 25.0.13 in its series).
 - An alias resolves to the virtual IP only if the first task on the network had it (until 29.5).
 - A service whose published ports change has two load balancers for a while. Only one of them can
   have the virtual IP, so tasks with the new ports may get no requests (moby#41364, until 29.7).

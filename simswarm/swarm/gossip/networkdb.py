@@ -16,9 +16,13 @@ Invariants:
         there become tombstones.
     I4. With `remembers_failed_nodes`, a failed node's entries are only *hidden*. They are updated
         and passed on like others, but the observer regards them as deleted until the node returns.
+    I5. With `tolerates_reordering`, only an entry's owner makes its tombstone, so the entries of
+        another node that leaves a network are erased. Every deletion is stored, and the observer
+        gets the changes of the local table, whichever events were lost or late.
 
 Source: libnetwork networkdb (as in Docker 20.10.24): networkdb.go, delegate.go, event_delegate.go,
-nodemgmt.go, cluster.go; for I4, moby/moby#53142 (Docker 29.8).
+nodemgmt.go, cluster.go; for I4, moby/moby#53142 (Docker 29.8); for I5, moby/moby#49932 and
+moby/moby#50342 (Docker 25.0.13 and 29.0).
 Membership is implemented in `memberlist.py`, the scheduling of gossip and syncs in `agent.py`, and
 the keys in `keyring.py`.
 """
@@ -215,6 +219,7 @@ class NetworkDB:
         observer: TableObserver,
         *,
         remembers_failed_nodes: bool = False,
+        tolerates_reordering: bool = False,
     ) -> None:
         """Create an empty database.
 
@@ -223,9 +228,11 @@ class NetworkDB:
             address: The local node's address.
             observer: The observer that is notified of changes to entries and nodes.
             remembers_failed_nodes: Keep a failed node's attachments and entries for its return.
+            tolerates_reordering: Apply Docker's fixes for events that arrive out of order.
         """
         self.name = name
         self._remembers_failed_nodes = remembers_failed_nodes
+        self._tolerates_reordering = tolerates_reordering
         self.nodes: dict[str, GossipNode] = {name: GossipNode(name, address)}
         self.attachments: dict[str, dict[str, Attachment]] = {}
         """The network memberships, by node name and then by network."""
@@ -377,7 +384,7 @@ class NetworkDB:
         known = self.entries.get((event.network, event.table, event.key))  # type: ignore[call-overload]
         if known is not None and known.time >= time:
             return False
-        if self._store_table_event(event, is_known=known is not None, by_sync=by_sync) and (
+        if self._store_table_event(event, known, by_sync=by_sync) and (
             not by_sync or len(self.table_queues[event.network]) <= MAX_QUEUED_BY_SYNC
         ):
             self._queue_table_event(event)
@@ -408,7 +415,7 @@ class NetworkDB:
             if event.leaves:
                 self.needs_sweep = True
                 attachment.remaining = ATTACHMENT_LIFE
-                self._mark_entries_deleted(event.network, event.node)
+                self._withdraw_peer_entries(event.network, event.node)
                 self._remove_peer(event.network, event.node)
             elif not self._is_failed(event.node):
                 self._add_peer(event.network, event.node)
@@ -420,7 +427,16 @@ class NetworkDB:
         self.peers.setdefault(event.network, []).append(event.node)
         return True
 
-    def _store_table_event(self, event: TableEvent, *, is_known: bool, by_sync: bool) -> bool:
+    def _withdraw_peer_entries(self, network: str, owner: str) -> None:
+        """Delete the entries of another node that has left a network."""
+        if not self._tolerates_reordering:
+            self._mark_entries_deleted(network, owner)
+            return
+        for entry_key, entry in self._sorted_entries():
+            if entry_key.network == network and entry.owner == owner:
+                self._drop_entry(entry_key, entry)
+
+    def _store_table_event(self, event: TableEvent, known: Entry | None, *, by_sync: bool) -> bool:
         """Store a new table event; return True if it should be rebroadcast."""
         mine = self.attachments.get(self.name, {}).get(event.network)
         theirs = self.attachments.get(event.owner, {}).get(event.network)
@@ -428,7 +444,7 @@ class NetworkDB:
             return False
         entry_key = Key(event.network, event.table, event.key)
         is_deleted = event.change is _DELETE
-        if is_deleted and not is_known and not by_sync:
+        if is_deleted and known is None and not by_sync and not self._tolerates_reordering:
             return False  # The message may be older than a tombstone that was already removed.
         is_hidden = self._is_failed(event.owner)
         remaining = event.residual * SECOND
@@ -436,12 +452,24 @@ class NetworkDB:
             self.needs_sweep = True
             remaining = remaining or TOMBSTONE_LIFE
         self.entries[entry_key] = Entry(event.owner, event.time, event.value, is_deleted, remaining)
-        if is_deleted and not is_known:
-            # Like libnetwork, don't rebroadcast a tombstone that is close to expiry.
-            return mine.in_sync and remaining > TOMBSTONE_LIFE // 6
+        if is_deleted and known is None:
+            # Like libnetwork, don't rebroadcast a tombstone that may be close to expiry.
+            return by_sync and mine.in_sync and remaining > TOMBSTONE_LIFE // 6
         if not is_hidden:
-            self._observer.on_entry(event.change, entry_key, event.value)
+            self._report_table_event(event, entry_key, known)
         return mine.in_sync
+
+    def _report_table_event(self, event: TableEvent, entry_key: Key, known: Entry | None) -> None:
+        """Notify the observer of an event that has replaced the entry `known`."""
+        if not self._tolerates_reordering:
+            self._observer.on_entry(event.change, entry_key, event.value)
+        elif known is None or known.is_deleted:
+            if event.change is not _DELETE:
+                self._observer.on_entry(_CREATE, entry_key, event.value)
+        elif event.change is _DELETE:
+            self._observer.on_entry(_DELETE, entry_key, known.value)
+        elif event.value != known.value:
+            self._observer.on_entry(Change.UPDATE, entry_key, event.value)
 
     def on_bulk_sync(self, sync: BulkSync) -> BulkSync | None:
         """Merge the entries that another node sent in a bulk sync.
@@ -698,13 +726,15 @@ class NetworkDB:
     def _mark_entries_deleted(self, network: str, owner: str) -> None:
         """Turn a node's entries in a network into tombstones.
 
-        Another node's entries keep their Lamport time. As in Docker, an earlier create event is
-        therefore ignored if that node rejoins and sends it again.
+        Another node's entries keep their Lamport time. As in Docker 20.10, an earlier create event
+        is therefore ignored if that node rejoins and sends it again.
         """
         for entry_key, entry in self._list_live_entries(owner):
             if entry_key.network != network:
                 continue
-            time = entry.time + 1 if owner == self.name else entry.time
+            time = entry.time
+            if owner == self.name:
+                time = self.table_clock.tick() if self._tolerates_reordering else time + 1
             self.entries[entry_key] = Entry(owner, time, entry.value, True, TOMBSTONE_LIFE)
             if self._is_visible(entry):
                 self._observer.on_entry(Change.DELETE, entry_key, entry.value)

@@ -58,6 +58,7 @@ class Rules(Value, frozen=True):
     counts_aliases: bool = False
     shares_virtual_ips: bool = False
     remembers_failed_nodes: bool = False
+    tolerates_reordering: bool = False
 
 
 SINCE: Mapping[str, Version] = {
@@ -79,6 +80,7 @@ SINCE: Mapping[str, Version] = {
     "oom_score": (27, 0),  # moby daemon/cluster/convert/container.go at v27.0.1
     "ipv6_subnets_fail": (27, 0),  # moby's defaultipam/allocator.go at v27.0.1; seen on 28.5.2
     "interfaces_added_last": (28, 0),  # moby daemon/start_linux.go
+    "tolerates_reordering": (29, 0),  # moby/moby#49932, moby/moby#50342, moby/moby#50393
     "counts_aliases": (29, 5),  # moby/moby 1143f413f6
     "enforcer_skips_finished": (29, 6),  # moby/swarmkit 4e661c892
     "pull_error_is_reported": (29, 7),  # moby/moby#52698, moby/moby#53212
@@ -87,6 +89,10 @@ SINCE: Mapping[str, Version] = {
     "remembers_failed_nodes": (29, 8),  # moby/moby#53142
 }
 """The first Docker Engine version with each rule. `docs/model-card.md` describes the rules."""
+BACKPORTS: Mapping[str, Version] = {
+    "tolerates_reordering": (25, 0, 13),  # moby/moby#50511; 23.0.18 and 26 to 28.5.2 lack it
+}
+"""The first release with a rule in an older series, whose successors don't have the rule."""
 
 
 def version(text: str) -> Version | None:
@@ -119,7 +125,16 @@ def is_at_least(name: str, since: Version) -> bool:
 @lru_cache(maxsize=64)
 def get_version_rules(engine: str) -> Rules:
     """Return the rules that apply to a Docker Engine version such as `28` or `20.10.24`."""
-    return Rules(**{rule: is_at_least(engine, since) for rule, since in SINCE.items()})
+    return Rules(**{rule: _has_rule(engine, rule) for rule in SINCE})
+
+
+def _has_rule(engine: str, rule: str) -> bool:
+    backport = BACKPORTS.get(rule)
+    if backport is not None and is_at_least(engine, backport):
+        major, minor, _ = backport
+        if not is_at_least(engine, (major, minor + 1)):
+            return True
+    return is_at_least(engine, SINCE[rule])
 
 
 DEFAULT_RULES = get_version_rules(DEFAULT_ENGINE)

@@ -14,7 +14,14 @@ from simswarm.hunt.mutants.patch import bug
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.agent import GossipAgent
 from simswarm.swarm.gossip.memberlist import Alive, Dead, MemberList, Suspect
-from simswarm.swarm.gossip.networkdb import GossipNode, NetworkDB, NetworkEvent, TableEvent
+from simswarm.swarm.gossip.networkdb import (
+    TOMBSTONE_LIFE,
+    Entry,
+    GossipNode,
+    NetworkDB,
+    NetworkEvent,
+    TableEvent,
+)
 
 MEMBERS, DB = "swarm.gossip.memberlist.MemberList", "swarm.gossip.networkdb.NetworkDB"
 GITHUB = "https://github.com"
@@ -87,7 +94,7 @@ bug(
     "Q08",
     "peers forge tombstones with a later time for a node that leaves a network",
     caught_by=(rules.NEWEST,),
-    changes=f"{DB}._mark_entries_deleted",
+    changes=f"{DB}._withdraw_peer_entries",
     rule="only its owner gives an entry a new time",
     report=f"{GITHUB}/moby/moby/issues/47728",
 )
@@ -95,8 +102,10 @@ def _forge_tombstones(original: Any, db: NetworkDB, network: str, owner: str) ->
     before = dict(db.entries)
     original(db, network, owner)
     for place, entry in before.items():
-        if db.entries[place] is not entry and owner != db.name:
-            db.entries[place] = replace(db.entries[place], time=db.table_clock.tick())
+        if db.entries.get(place) is not entry and not entry.is_deleted:
+            db.entries[place] = Entry(
+                owner, db.table_clock.tick(), entry.value, True, TOMBSTONE_LIFE
+            )
 
 
 @bug(
@@ -148,8 +157,10 @@ def _reap_early(original: Any, db: NetworkDB) -> None:
     rule="a tombstone carries its remaining time",
     report=f"{GITHUB}/moby/libnetwork/pull/1944",
 )
-def _renew_tombstone(original: Any, db: NetworkDB, event: TableEvent, **how: bool) -> Any:
-    return original(db, replace(event, residual=0), **how)
+def _renew_tombstone(
+    original: Any, db: NetworkDB, event: TableEvent, known: Entry | None, **how: bool
+) -> Any:
+    return original(db, replace(event, residual=0), known, **how)
 
 
 @bug(

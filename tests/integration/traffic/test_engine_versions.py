@@ -107,3 +107,26 @@ def test_init_writes_the_version_and_how_to_find_it(has_stack, tmp_path, monkeyp
     text = Path("scenario.yaml").read_text()
     assert yaml.safe_load(text)["cluster"]["engine"] == DEFAULT_ENGINE
     assert "docker version -f '{{.Server.Version}}'" in text
+
+
+REJOINS = """\
+simswarm: 1
+begin: converged
+cluster: {managers: 3, workers: 3}
+stack:
+  services:
+    edge: {image: "nginx:1.27", ports: ["80:80"], deploy: {replicas: 2}}
+    api: {image: "api:1", healthcheck: {test: check, interval: 10s}, deploy: {replicas: 2}}
+applications:
+  edge: {calls: [api], resolve: once}
+traffic: [{to: edge, rate: 1/s}]
+until: 1s
+expect: [{always: "true"}]
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("engine", ["25", "29"])
+@pytest.mark.parametrize("seed", [41, 54])
+def test_tasks_that_restart_during_a_deploy_leave_no_false_tombstones(engine, seed):
+    assert simswarm.run(REJOINS, seed, {"cluster.engine": engine}).verdict == "pass"

@@ -374,6 +374,8 @@ class ExpectedTables:
     def _is_falsely_deleted(
         self, claim: _ExpectedFact, own: NodeNetworks, owner: NodeNetworks
     ) -> bool:
+        if get_version_rules(self._run.view.versions.engine_name).tolerates_reordering:
+            return False
         network = self._run.view.committed.networks.get(claim.fact.network)
         if network is None or network.spec.name not in self._histories[owner.gossip.name].left:
             return False

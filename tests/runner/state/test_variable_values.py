@@ -210,7 +210,7 @@ def test_every_variable_has_a_known_value():
 
 def test_a_late_leave_event_causes_false_tombstones_and_a_mismatch():
     scenario = f"""{HEADER}
-cluster: {{managers: 1, workers: 1, gossip: true}}
+cluster: {{managers: 1, workers: 1, gossip: true, engine: "28"}}
 stack:
   services: {{web: {{image: web, networks: [front], deploy: {{mode: global}}}}}}
   networks: {{front: }}

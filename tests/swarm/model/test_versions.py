@@ -22,6 +22,13 @@ def test_rules_follow_the_version_of_the_engine() -> None:
     assert all(getattr(get_version_rules("29.8.0"), rule) for rule in SINCE)
 
 
+def test_a_backport_applies_only_to_the_rest_of_its_series() -> None:
+    fixed = ["25.0.13", "25.0.13-ce", "25", "29.0.0", "29", "30"]
+    others = ["20.10", "23", "24", "25.0.12", "26.0.0", "27", "28.2", "28"]
+    engines = fixed + others
+    assert [name for name in engines if get_version_rules(name).tolerates_reordering] == fixed
+
+
 def test_a_series_means_its_last_release() -> None:
     asked = ("20.10", "28", "28.3", "28.3.1", "30", "")
     assert list(map(release, asked)) == [

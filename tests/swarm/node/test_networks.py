@@ -6,6 +6,7 @@ import cProfile
 from pathlib import Path
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 
 import simswarm
@@ -13,7 +14,9 @@ from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.values import replace
-from simswarm.swarm.node.networks import NodeNetworks
+from simswarm.swarm.gossip.discovery import Endpoint
+from simswarm.swarm.gossip.networkdb import Change, Key
+from simswarm.swarm.node.networks import ENDPOINTS, EndpointRow, NodeNetworks
 from tests.paths import ROOT
 
 SCENARIOS = ROOT / "scenarios" / "teaching"
@@ -180,3 +183,17 @@ def test_a_node_keeps_its_address_on_a_network_until_its_last_container_has_ende
     tables.sync_endpoints(())
     assert [peer for peer in overlay.peers if overlay.host_of(peer) == ""] == kept
     assert tables.get_source_address(front) == "".join(kept)
+
+
+@pytest.mark.parametrize(
+    ("change", "is_disabled", "old", "fixed"),
+    [(Change.CREATE, True, 1, 0), (Change.UPDATE, False, 0, 1)],
+)
+def test_a_first_record_counts_by_its_content_once_that_is_fixed(change, is_disabled, old, fixed):
+    endpoint = Endpoint("task", "front", "api.1", "10.0.1.9", "api", "api-id")
+    value = msgspec.json.encode(EndpointRow(endpoint, "front", is_disabled)).decode()
+    for engine, expected in (("28", old), ("29", fixed)):
+        swarm = simswarm.Cluster(managers=1, workers=0, gossip=True, engine=engine)
+        own = networks(swarm, "m1")
+        own.on_entry(change, Key("front", ENDPOINTS, "task"), value)
+        assert len(own.discovery.resolve("front", "api")) == expected
