@@ -28,8 +28,12 @@ def image_name(service: KnownService) -> str:
 
 def detect_proxy_program(service: KnownService) -> str:
     """Return `traefik`, `caddy` or `nginx` if the service runs that proxy; otherwise return ""."""
-    by_flags = "traefik" if "--providers." in _join_command_and_environment(service) else ""
-    return find_known_image(service.spec.task.container.image).proxy or by_flags
+    if program := find_known_image(service.spec.task.container.image).proxy:
+        return program
+    if "--providers." in _join_command_and_environment(service):
+        return "traefik"
+    # Plugins are compiled into Caddy, so many deployments build an image of their own.
+    return "caddy" if "caddy" in image_name(service) else ""
 
 
 def find_docker_hosts(proxy: KnownService) -> list[str]:

@@ -1,0 +1,38 @@
+"""Infers how a well-known proxy finds the addresses of its backends."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from simswarm.scenario.assumptions import Assumption
+from simswarm.scenario.model.applications import Resolve
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.polling import Poller, describe_inferred_polling, is_traefik_polling
+from simswarm.scenario.programs.services import KnownService, Services
+
+
+class ResolveMode(NamedTuple):
+    """The `resolve` of a service, with what was assumed about it."""
+
+    resolve: Resolve | None
+    """The written or inferred setting, or None for a DNS lookup with each call."""
+    assumption: Assumption | None = None
+
+
+def infer_polling(
+    proxy: KnownService,
+    written: Resolve | None,
+    backends: Sequence[KnownService],
+    services: Services,
+) -> ResolveMode:
+    """Return a service's `resolve`, which is to poll if its program does that for the backends."""
+    resolve = written
+    if resolve is None and proxies.detect_proxy_program(proxy) == "traefik":
+        poller = Poller(proxy, Resolve(), services.socket_proxies, services.engine)
+        if is_traefik_polling(poller, backends):
+            resolve = poller.written
+    if resolve is None or not resolve.is_polling:
+        return ResolveMode(resolve)
+    poller = Poller(proxy, resolve, services.socket_proxies, services.engine)
+    return ResolveMode(resolve, describe_inferred_polling(poller, backends))
