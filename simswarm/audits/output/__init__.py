@@ -2,6 +2,7 @@
 
 content.py            the sentences and the YAML that all formats share
 text_report.py        the report for a terminal
+text_table.py         fits its table of downtimes into the terminal
 page/                 the report as an HTML file
 ci_outcomes.py        the findings as test results
 override_file.py      the fixes as a Compose override file

@@ -11,13 +11,13 @@ from simswarm.audits.inputs.declarations import LABEL_PREFIX
 from simswarm.audits.output.content import (
     CONTRACT,
     HEADINGS,
-    describe_cell,
     describe_scope,
     explain_table,
     format_source_lines,
     list_details,
 )
 from simswarm.audits.output.saving import suggest_override_name
+from simswarm.audits.output.text_table import format_table
 from simswarm.audits.report import Entry, Report, get_report_column
 from simswarm.audits.summary import Group, Summary
 from simswarm.files.problems import format_headline
@@ -116,15 +116,7 @@ class TextReport:
         report = self.report
         if not any(report.effects.values()):
             return
-        rows = [("Longest downtime", *HEADINGS.values())]
-        rows += (
-            (name, *(describe_cell(report, name, column) for column in HEADINGS))
-            for name in report.effects
-        )
-        lines = _align(rows, gap=3)
-        if max(map(len, lines)) > self._text_width:
-            lines = [rows[0][0], *_align([("", *rows[0][1:]), *rows[1:]], gap=2)]
-        yield from lines
+        yield from format_table(report, self.width or WIDTH, may_overflow=self.width is None)
         yield from self._wrap_each("", explain_table(report))
         lasting = {
             f"{finding.service} ({HEADINGS[get_report_column(finding.experiment)]})"
@@ -163,8 +155,3 @@ def _wrap(text: str, width: int, first: str, later: str) -> list[str]:
         break_long_words=False,
         break_on_hyphens=False,
     )
-
-
-def _align(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return [(" " * gap).join(map(str.ljust, row, widths)).rstrip() for row in rows]

@@ -2,6 +2,7 @@
 
 profiles.py       combines the facts about each service
 routes.py         how requests reach it
+sites.py          what the requests of its clients need
 data_changes.py   whether a new version still finds its data
 quorums.py        which services replicate each other
 queue_workers.py  whether it is the worker of a job queue

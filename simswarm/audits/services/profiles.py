@@ -14,6 +14,7 @@ from simswarm.audits.services.routes import (
     has_tool_image,
     is_proxied,
 )
+from simswarm.audits.services.sites import Site, find_sites
 from simswarm.scenario.entry_points import has_proxy_labels, list_client_flows
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.one_shots import may_run_once
@@ -43,8 +44,8 @@ class Profile:
     absent_nodes: tuple[str, ...]
     """The nodes that satisfy them too, but are drained, paused or down for now."""
     route: Route | None
-    needed_services: tuple[str, ...]
-    """The services that a request needs: this one, and all that it calls, directly or not."""
+    site: Site | None
+    """What the requests of clients need, or None if no client addresses the service."""
     is_tool: bool
     safety: Safety
     may_run_once: bool
@@ -153,6 +154,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     inferred = infer_applications(scenario.model_copy(update={"traffic": flows}))
     services = inferred.services
     routes = find_routes(inferred)
+    sites = find_sites(inferred)
     quorums = find_quorums(scenario, services)
     absent = audit_input.unavailable_nodes
     nodes = list(build_scheduler_nodes(scenario.cluster))
@@ -172,7 +174,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             tuple(node for node in eligible if node not in absent),
             tuple(node for node in eligible if node in absent),
             route,
-            needed_services=tuple(other.name for other in inferred.list_needed_services([service])),
+            site=sites.get(spec.name),
             is_tool=has_tool_image(services.by_name[entry] if entry else service),
             safety=safety,
             may_run_once=may_run_once(service, safety.storage.data, scenario, services),

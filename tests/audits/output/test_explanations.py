@@ -10,10 +10,9 @@ import pytest
 from simswarm.audits.inputs.options import InputOptions
 from simswarm.audits.inputs.reading import read_audit_input
 from simswarm.audits.output.content import HEADINGS, describe_cell
-from simswarm.audits.output.page.table import render_table
 from simswarm.audits.output.saving import save_generated_file, suggest_override_name
 from simswarm.audits.output.text_report import TextReport
-from simswarm.audits.report import Cell, describe_hidden_downtimes
+from simswarm.audits.report import Cell
 from simswarm.audits.services.profiles import build_profiles
 from simswarm.audits.summary import summarize
 from tests.audits.audited import CAREFUL, HEALTH, diagnosed, subject_of
@@ -107,39 +106,6 @@ def test_a_host_port_has_a_gap_although_other_tasks_listen(tmp_path):
     web = {"image": "web:1", "ports": ports, "healthcheck": HEALTH, "deploy": {"mode": "global"}}
     report = diagnosed(tmp_path, {"web": web}, cluster={"managers": 1, "workers": 1})
     assert find_cause_of_lost_requests(report) == GAP
-
-
-@pytest.mark.slow
-def test_the_table_names_the_dependency_that_is_down(tmp_path):
-    web = {"image": "web:1", "ports": ["80:80"], "deploy": {"mode": "global"}}
-    web["environment"] = {"DATABASE_URL": "postgres://db:5432/shop"}
-    services = {"web": web, "db": {"image": "postgres:16"}}
-    report = diagnosed(tmp_path, services, cluster={"managers": 3, "workers": 0})
-    assert report.effects["web"]["node failure"].seconds == 0
-    note = "Requests to web can still fail while db is down."
-    assert note in TextReport(report, summarize(report), None).format_body()
-    assert note in render_table(report, summarize(report))
-
-
-@pytest.mark.slow
-def test_the_table_names_every_caller_of_a_dependency_that_is_down(tmp_path):
-    def server(port, *callees):
-        return {"image": "app:1", "ports": [f"{port}:80"], "depends_on": list(callees)}
-
-    services = {
-        "web": server(80, "api"),
-        "api": server(81, "db"),
-        "admin": server(82, "db"),
-        "static": server(83),
-        "db": {"image": "postgres:16"},
-    }
-    report = replace(
-        diagnosed(tmp_path, {"db": services["db"]}, cluster=ONE_NODE),
-        profiles=build_profiles(subject_of(tmp_path, services)),
-        effects={name: {"deploy": Cell(3 if name == "db" else 0, False)} for name in services},
-    )
-    note = "Requests to web, api, admin can still fail while db is down."
-    assert describe_hidden_downtimes(report) == note
 
 
 @pytest.mark.slow

@@ -33,17 +33,30 @@ def render_table(report: Report, summary: Summary) -> str:
 
 def _render_cell(report: Report, summary: Summary, service: str, column: str) -> str:
     cell = report.effects[service].get(column)
-    text = describe_cell(report, service, column)
+    text = escape_html(describe_cell(report, service, column))
     if cell is None:
         return f'<td><span class="muted">{text}</span></td>'
     for group in (*summary.shown, *summary.tabulated):
         for entry in group.entries:
-            if entry.finding.service in (service, None) and _explains(entry, cell, column):
+            if _is_linked(report, entry, service, column):
                 link = f'<a href="#{escape_html(get_anchor(entry))}">'
                 level = group.level
                 return f'<td class="{level}">{link}{text}<small>{level}</small></a></td>'
     style = "" if cell.seconds or cell.has_lost_data else ' class="pass"'
     return f"<td{style}><span>{text}</span></td>"
+
+
+def _is_linked(report: Report, entry: Entry, service: str, column: str) -> bool:
+    """Return True if a finding explains a cell. That of a site may be about another service."""
+    finding = entry.finding
+    cell = report.effects[service][column]
+    if cell.cause is None or cell.cause.service == service:
+        return finding.service in (service, None) and _explains(entry, cell, column)
+    if finding.check == "data-left-behind":
+        return finding.service == service and cell.has_lost_data
+    return finding.service in (cell.cause.service, None) and _explains(
+        entry, report.effects[cell.cause.service][column], column
+    )
 
 
 def _explains(entry: Entry, cell: Cell, column: str) -> bool:

@@ -1,0 +1,119 @@
+"""Finds the sites of a stack: the services that clients address, and what their requests need."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from typing import TypeAlias
+
+from simswarm.scenario.entry_points import list_entry_flows
+from simswarm.scenario.model import Flow
+from simswarm.scenario.model.applications import Application
+from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
+from simswarm.scenario.programs.services import KnownService
+from simswarm.scenario.programs.traefik.backends import Discovered
+from simswarm.swarm.base.time import Duration
+
+RequiredCalls: TypeAlias = Mapping[str, tuple[tuple[str, ...], ...]]
+"""The required calls of each service. A call lists the services of which one has to respond."""
+
+
+@dataclass(frozen=True)
+class Site:
+    """A service that clients address, with the routes of their requests."""
+
+    proxies: tuple[str, ...]
+    """The proxies that requests pass through. Their calls are for other sites."""
+    entries: tuple[str, ...]
+    """The service itself, followed by those that a proxy asks first, as with `forwardauth`."""
+    calls: RequiredCalls
+    poll_interval: Duration
+    """The longest time that a proxy needs to find a new task of the service; 0 if none polls."""
+
+    def list_required_services(self) -> list[str]:
+        """Return the services on the routes that have no alternative, including the site's own."""
+        required = dict.fromkeys(self.entries)
+        queue = list(required)
+        for caller in queue:
+            for callee, *alternatives in self.calls[caller]:
+                if not alternatives and callee not in required:
+                    required[callee] = None
+                    queue.append(callee)
+        return list(dict.fromkeys((*self.proxies, *required)))
+
+
+def find_sites(inferred: InferenceResult) -> dict[str, Site]:
+    """Return the sites by the name of their service. A proxy is a site only behind another one."""
+    services = inferred.services
+    known = (Flow.model_validate(flow) for flow in list_entry_flows(services))
+    routes = [flow for flow in known if flow.through is not None]
+    backends: dict[str, set[str]] = {}
+    for flow in (*routes, *inferred.flows):
+        if flow.through is not None:
+            names = (target.name for target in find_flow_targets(flow, services))
+            backends.setdefault(flow.through, set()).update(names)
+    flows: dict[str, list[Flow]] = {}
+    for flow in _list_flows_and_routes(inferred, routes):
+        for target in find_flow_targets(flow, services):
+            if target.name not in backends or flow.through not in (None, target.name):
+                flows.setdefault(target.name, []).append(flow)
+    calls = {
+        service.name: tuple(_list_required_calls(inferred, service, backends.get(service.name, ())))
+        for service in services
+    }
+    return {name: _build_site(inferred, name, flows[name], calls) for name in flows}
+
+
+def _list_flows_and_routes(inferred: InferenceResult, routes: Collection[Flow]) -> Iterator[Flow]:
+    """Yield the flows, and the routes that the requests of a flow to a proxy take."""
+    for flow in inferred.flows:
+        yield flow
+        targets = [target.name for target in find_flow_targets(flow, inferred.services)]
+        yield from (route for route in routes if route.through in targets)
+
+
+def _list_required_calls(
+    inferred: InferenceResult, caller: KnownService, backends: Collection[str]
+) -> Iterator[tuple[str, ...]]:
+    """Yield a service's required calls, except to its backends: a proxy keeps serving the rest."""
+    for call in inferred.applications.get(caller.name, Application()).calls or ():
+        callees = dict.fromkeys(
+            callee.name
+            for name in call.names
+            for callee in inferred.services.resolve_from_caller(name, caller)
+        )
+        if callees and not call.optional and not any(name in backends for name in callees):
+            yield tuple(callees)
+
+
+def _build_site(
+    inferred: InferenceResult, name: str, flows: Collection[Flow], calls: RequiredCalls
+) -> Site:
+    proxies = tuple(dict.fromkeys(flow.through for flow in flows if flow.through is not None))
+    entries = (name, *(entry for flow in flows for entry in _list_other_entries(inferred, flow)))
+    intervals = (_find_poll_interval(inferred, proxy, name) for proxy in proxies)
+    return Site(proxies, tuple(dict.fromkeys(entries)), calls, max(intervals, default=0))
+
+
+def _list_other_entries(inferred: InferenceResult, flow: Flow) -> Iterator[str]:
+    """Yield the services on a flow's path that neither its targets nor another such service call.
+
+    The path also has every alternative of a call, so not all of its services are required.
+    """
+    services = inferred.services
+    called = set(inferred.list_needed_services(find_flow_targets(flow, services)))
+    for name in inferred.list_path(flow):
+        if name != flow.through and services.by_name[name] not in called:
+            called.update(inferred.list_needed_services([services.by_name[name]]))
+            yield name
+
+
+def _find_poll_interval(inferred: InferenceResult, proxy: str, backend: str) -> Duration:
+    """Return the interval at which a proxy polls for a backend's tasks, or 0 if it doesn't."""
+    poller = inferred.find_poller(proxy)
+    if poller is None:
+        return 0
+    polling = poller.configure(poller.service.spec)
+    treatment = polling.classify(inferred.services.by_name[backend].spec)
+    is_polled = isinstance(treatment, Discovered) and not treatment.uses_virtual_ip
+    return polling.interval if is_polled else 0
