@@ -24,6 +24,7 @@ _ANALYZED = re.compile(
     r"(?i:TRAEFIK_\w+_(EXPOSEDBYDEFAULT=false|REFRESHSECONDS=[0-9]{1,6}s?))"
     r"|(?i:TRAEFIK_PROVIDERS_(SWARM|DOCKER)"
     r"((_SWARMMODE|_EXPOSEDBYDEFAULT)?=(true|false)|_(NETWORK|CONSTRAINTS)=.*|_ENDPOINT=[^@]*))"
+    r"|(KAFKA_LOG_DIR|N8N_USER_FOLDER)=/.*|\w*REPLICATION_MODE=(slave|replica)"
 )
 """Environment variables of well-known images that are never secret, and are not redacted."""
 

@@ -142,8 +142,7 @@ def find_service_data(
     ]
     is_data_server = runs_server and image.holds in ("database", "store")
     others = [entry for entry in writable if _may_hold_data(entry, image, is_data_server)]
-    if others and re.search(r"\.(conf|cnf)\b", _join_command(container)):
-        # The configuration file can move the data to one of the other mounts.
+    if _may_configuration_move_data(image, container, others):
         own = [entry for entry in own if entry.location.kind != "unmounted"]
     if own:
         pattern = image.in_memory_command
@@ -159,6 +158,23 @@ def find_service_data(
         or (entry.location.kind == "volume" and (entry.content != "logs" or is_data_server))
     ]
     return ServiceData(image, runs_server, tuple(others or kept), read_only_target=read_only_target)
+
+
+def _may_configuration_move_data(
+    image: KnownImage, container: ContainerSpec, mounts: Sequence[DataDirectory]
+) -> bool:
+    """Return True if a configuration file may move the server's data to one of these mounts."""
+    has_file = bool(re.search(r"\.(conf|cnf)\b", _join_command(container)))
+    if pattern := image.configuration:
+        has_file |= any(re.match(pattern, setting) for setting in list_settings(container))
+    # A mount above a `VOLUME` is most likely meant for the default directory, which it doesn't get.
+    return has_file and any(
+        not any(_is_below(volume, mount.path) for volume in image.volumes) for mount in mounts
+    )
+
+
+def _is_below(path: str, parent: str) -> bool:
+    return is_inside(path, parent) and not is_inside(parent, path)
 
 
 def find_mount_point(image: KnownImage, directory: DataDirectory) -> str:
@@ -237,13 +253,31 @@ def _choose_image_facts(
     image = (fitting or versions)[-1]
     if image == KnownImage():
         image = _recognize_custom_database(service, container, scenario)
-    pattern = image.external_database
-    if pattern and any(re.match(pattern, variable) for variable in container.env):
+    if _has_variable(container, image.external_database):
         image = replace(image, exclusive=False)
+        if _has_variable(container, image.external_key):
+            image = replace(image, data=())
+    image = _choose_default_directory(image, container)
     pattern = image.data_unknown_with
     if pattern and any(re.match(pattern, setting) for setting in list_settings(container)):
         image = replace(image, data=())
     return image if scenario is None else scenario.image(container.image).override(image)
+
+
+def _has_variable(container: ContainerSpec, pattern: str | None) -> bool:
+    return pattern is not None and any(re.match(pattern, variable) for variable in container.env)
+
+
+def _choose_default_directory(image: KnownImage, container: ContainerSpec) -> KnownImage:
+    """Return an image's facts with the default data directory that its variables select."""
+    variables = list(container.env)
+    if container.options.user.partition(":")[0] in ("root", "0"):
+        variables.insert(0, "HOME=/root")  # Docker sets it to the user's home directory.
+    for pattern, path in image.data_by_variable if image.data else ():
+        for variable in variables:
+            if match := re.match(pattern, variable):
+                image = replace(image, data=(match.expand(path), *image.data[1:]))
+    return image
 
 
 def list_settings(container: ContainerSpec) -> list[str]:

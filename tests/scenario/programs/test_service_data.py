@@ -8,9 +8,13 @@ import pytest
 
 from simswarm.scenario.loading.load import check
 from simswarm.scenario.programs.service_data import find_service_data
+from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.specs import ContainerSpec, Mount
 
 DATA = "/var/lib/postgresql/data"
+KAFKA = "apache/kafka:3.9.0"
+ROOT_HOME = "/root"
+AS_ROOT = {"options": replace(ContainerSpec("").options, user="0:0")}
 
 
 @pytest.mark.parametrize(
@@ -30,12 +34,66 @@ DATA = "/var/lib/postgresql/data"
         ("redis:7", "/rows", {}, False),
         ("redis:7", "/rows", {"args": ("redis-server", "/etc/redis.conf")}, True),
         ("shop/postgres:16", "/rows", {}, True),
+        ("postgres:16", "/var/lib/postgresql", {"args": ("-c", "config_file=/pg.conf")}, False),
+        ("confluentinc/cp-zookeeper:7.6.0", "/var/lib/zookeeper", {}, False),
+        (KAFKA, "/var/lib/kafka/data", {}, False),
+        (KAFKA, "/var/lib/kafka/data", {"env": ("KAFKA_LOG_DIRS=/var/lib/kafka/data",)}, True),
+        (KAFKA, "/var/lib/kafka", {"env": ("KAFKA_LOG_DIRS=/var/lib/kafka/data",)}, False),
+        (KAFKA, "/var/lib/kafka", {"env": ("KAFKA_LOG_DIR=/var/lib/kafka/data",)}, False),
+        (KAFKA, "/rows", {"env": ("KAFKA_LOG_DIR=/rows", "KAFKA_NODE_ID=1")}, True),
+        (KAFKA, "/tmp/kraft-combined-logs", {}, True),
+        (KAFKA, "/var/lib/kafka/data", {"env": ("KAFKA_NODE_ID=1",)}, False),
+        (KAFKA, "/tmp/kafka-logs", {"env": ("KAFKA_NODE_ID=1",)}, True),
+        ("nats:2", "/data", {"args": ("-js",)}, False),
+        ("nats:2", "/data", {"args": ("-js", "-sd", "/data")}, True),
+        ("nats:2", "/data", {"args": ("-js", "--sd=/data")}, True),
+        ("nats:2", "/data", {"args": ("-c", "/etc/nats.conf")}, True),
+        ("nats:2", "/tmp/nats", {"args": ("-js",)}, True),
+        ("n8nio/n8n:1.60.0", f"{ROOT_HOME}/.n8n", {}, False),
+        ("n8nio/n8n", f"{ROOT_HOME}/.n8n", {}, False),
+        ("n8nio/n8n:0.236.0", f"{ROOT_HOME}/.n8n", {}, True),
+        ("n8nio/n8n:1.60.0", "/home/node/.n8n", {}, True),
+        ("n8nio/n8n:1.60.0", f"{ROOT_HOME}/.n8n", AS_ROOT, True),
+        ("n8nio/n8n:1.60.0", "/home/node/.n8n", AS_ROOT, False),
+        ("n8nio/n8n:1.60.0", "/rows", {"env": ("N8N_USER_FOLDER=/rows",), **AS_ROOT}, True),
+        ("n8nio/n8n:1.60.0", "/home/node/.n8n", {"env": ("N8N_USER_FOLDER=/rows",)}, False),
+        ("n8nio/n8n:1.60.0", "/files", {"env": ("DB_TYPE=postgresdb",)}, False),
+        ("n8nio/n8n:1.60.0", "/files", {"env": ("N8N_ENCRYPTION_KEY=k",)}, False),
+        ("n8nio/n8n", "/files", {"env": ("DB_TYPE=postgresdb", "N8N_ENCRYPTION_KEY=k")}, True),
+        ("eclipse-mosquitto:2", "/mosquitto", {}, False),
+        ("eclipse-mosquitto:2", "/mosquitto", {"args": ("mosquitto", "-c", "/a.conf")}, False),
+        ("eclipse-mosquitto:2", "/mosquitto/data", {}, True),
     ],
 )
 def test_a_volume_must_hold_the_programs_data_directory(image, target, keys, is_kept):
     container = ContainerSpec(image, mounts=(Mount("volume", "v", target),), **keys)
     data = find_service_data("app", container, None)
     assert (bool(data.persistent), not data.unmounted) == (True, is_kept)
+
+
+@pytest.mark.parametrize(
+    ("image", "configuration", "target", "is_kept"),
+    [
+        ("eclipse-mosquitto:2", "/mosquitto/config/mosquitto.conf", "/mosquitto", False),
+        ("eclipse-mosquitto:2", "/mosquitto/config", "/mosquitto/data", True),
+        ("eclipse-mosquitto:2", "/mosquitto/config", "/var/lib/mosquitto", True),
+        (KAFKA, "/mnt/shared/config", "/var/lib/kafka", False),
+        (KAFKA, "/mnt/shared/config", "/var/lib/kafka/data", True),
+        ("nats:2", "/etc/nats/nats-server.conf", "/data", True),
+    ],
+)
+def test_a_mounted_configuration_may_move_data_to_a_mount_above_no_volume_of_the_image(
+    image, configuration, target, is_kept
+):
+    mounts = (Mount("bind", "/srv/settings", configuration), Mount("volume", "v", target))
+    data = find_service_data("app", ContainerSpec(image, mounts=mounts), None)
+    assert (bool(data.persistent), not data.unmounted) == (True, is_kept)
+
+
+def test_zookeeper_keeps_its_data_with_a_volume_for_each_directory():
+    mounts = tuple(Mount("volume", name, f"/var/lib/zookeeper/{name}") for name in ("data", "log"))
+    data = find_service_data("app", ContainerSpec("confluentinc/cp-zookeeper", mounts=mounts), None)
+    assert data.persistent == list(data.directories) != []
 
 
 @pytest.mark.parametrize(

@@ -52,6 +52,14 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """
     data_by_flag: tuple[tuple[str, str], ...] = ()
     """The flags that select another default for the first data directory, each with that path."""
+    data_by_variable: tuple[tuple[str, str], ...] = ()
+    """Regular expressions for the variables (`NAME=value`) that select another default for the
+    first data directory, each with that path, which may refer to groups. The last match applies.
+    """
+    configuration: str | None = None
+    """A regular expression for the mounted paths from which the server reads a configuration that
+    can move its data, even if its command names no file.
+    """
     data_unknown_with: str | None = None
     """A regular expression for the variables (`NAME=value`) and mounted paths with which the data
     may be anywhere, so that `data` doesn't apply.
@@ -59,6 +67,10 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     external_database: str | None = None
     """A regular expression for the variables (`NAME=value`) that replace the program's embedded
     database by a server. Its data directory is then not exclusive.
+    """
+    external_key: str | None = None
+    """A regular expression for the variables (`NAME=value`) that replace the key which the program
+    would generate. Together with `external_database`, they leave nothing to keep in `data`.
     """
     needs_manual_upgrade: bool = False
     """True if a new major version may refuse to start on the data of an older one."""
