@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from simswarm.audits.checks.context import Context, list_node_assumptions
-from simswarm.audits.checks.doubtful_pins import find_ambiguous_labels
+from simswarm.audits.checks.doubtful_pins import find_ambiguous_labels, has_assumed_task_count
 from simswarm.audits.experiments.expectations import expect_data_kept
 from simswarm.audits.experiments.kinds import (
     PARTITION_TIME,
@@ -23,6 +23,7 @@ from simswarm.audits.experiments.weakness import (
 )
 from simswarm.audits.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import get_max_tasks_per_node
+from simswarm.scenario.programs.separate_databases import has_separate_databases
 from simswarm.scenario.programs.shared_directories import (
     find_directory_shared_by_replicas,
     find_directory_shared_by_services,
@@ -60,6 +61,8 @@ def check_data_safety(context: Context, profile: Profile, effect: Effect) -> Ite
         yield from _check_other_writers(context, profile, effect)
     if is_deploy and (weakness := _check_shared_directory(context, profile)):
         yield weakness
+    elif is_deploy and _ran_separate_databases(context, profile, effect):
+        yield _report_separate_databases(context, profile)
     elif is_deploy and effect.peak_tasks > profile.tasks == 1 and may_share_files(profile):
         cause = "with start-first, the new task starts while the old one still writes"
         if _has_only_local_data(profile) and len(profile.nodes) > 1:
@@ -214,6 +217,30 @@ def _check_shared_directory(context: Context, profile: Profile) -> Weakness | No
         "each replica runs its own server on the same files",
         ("volumes",),
         expectation={"data_kept": {"service": profile.name}},
+    )
+
+
+def _ran_separate_databases(context: Context, profile: Profile, effect: Effect) -> bool:
+    if has_assumed_task_count(context.setup, profile):
+        return False  # The report lists the service as not checked instead.
+    nodes = min(profile.tasks, len(set(effect.nodes)))
+    return has_separate_databases(profile.name, context.setup.audit_input.scenario, nodes)
+
+
+def _report_separate_databases(context: Context, profile: Profile) -> Weakness:
+    name = profile.name
+    return Weakness(
+        "two-writers",
+        ServiceImpact("the tasks", name, "are separate databases, so a write reaches only one"),
+        f"they share a virtual IP, but each node has its own {profile.storage.local[0]}",
+        ("volumes",),
+        assumptions=(
+            "the tasks don't replicate each other; if they do, add to the top level of the stack "
+            "file x-simswarm: {applications: {NAME: {state: quorum}}}",
+            *list_node_assumptions(context, profile),
+        ),
+        expectation={"always": f"services['{name}'].healthy <= 1"},
+        subjects=("separate databases",),
     )
 
 

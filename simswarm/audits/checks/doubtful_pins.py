@@ -9,6 +9,7 @@ from simswarm.audits.checks.context import has_assumed_nodes
 from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.programs.separate_databases import has_separate_databases
 from simswarm.swarm.model.constraints import Subject, node_matches, parse, satisfies
 
 _REQUIRED_LABEL = re.compile(r"\s*node\.labels\.([^\s=!]+)\s*==.*")
@@ -23,6 +24,13 @@ def describe_doubtful_pins(setup: Setup, reported: Collection[str | None]) -> It
         if excluded := _describe_excluded_volume(setup, profile):
             yield f"whether {name} keeps its data: {excluded}, {_EXCLUDED}"
             continue
+        if has_assumed_task_count(setup, profile) and has_separate_databases(
+            name, setup.audit_input.scenario, profile.tasks
+        ):
+            yield (
+                f"whether {name} is one database: each node that matches its constraints has its "
+                "own data; run one replica, or describe your nodes with --on"
+            )
         if not (profile.storage.local and profile.is_replicated):
             continue
         node = setup.audit_input.find_real_node(profile.spec)
@@ -33,6 +41,11 @@ def describe_doubtful_pins(setup: Setup, reported: Collection[str | None]) -> It
                 f"whether {name} keeps its data: only one of the assumed nodes has its platform, "
                 "so it can't move; describe your nodes with --on"
             )
+
+
+def has_assumed_task_count(setup: Setup, profile: Profile) -> bool:
+    """Return True for a global service whose labels may select only one of the real nodes."""
+    return not profile.is_replicated and has_assumed_nodes(setup, profile)
 
 
 def _describe_excluded_volume(setup: Setup, profile: Profile) -> str | None:

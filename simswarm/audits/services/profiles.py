@@ -6,7 +6,6 @@ import re
 from dataclasses import dataclass
 
 from simswarm.audits.inputs.audit_input import AuditInput
-from simswarm.audits.services.quorums import find_quorums
 from simswarm.audits.services.routes import (
     Route,
     find_routes,
@@ -20,6 +19,7 @@ from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.one_shots import may_run_once
 from simswarm.scenario.programs.containers import has_health_check
 from simswarm.scenario.programs.inference import infer_applications
+from simswarm.scenario.programs.quorums import find_quorums
 from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.storage import Storage
 from simswarm.scenario.safe_changes import Safety, assess_safety

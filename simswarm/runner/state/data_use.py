@@ -15,6 +15,7 @@ from simswarm.docker.units import strip_image_digest
 from simswarm.runner.state.committed import CommittedState
 from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.programs.separate_databases import has_separate_databases
 from simswarm.scenario.programs.service_data import (
     DataDirectory,
     ServiceData,
@@ -150,6 +151,10 @@ class DataUse:
         """Return the conflicts whose two containers are still running."""
         self._conflicts = list(filter(self._is_ongoing, self._conflicts))
         return self._conflicts
+
+    def has_separate_databases(self, service: str, nodes: int) -> bool:
+        """Return True if a service's tasks on this many nodes share an address, but no data."""
+        return has_separate_databases(service, self._scenario, nodes)
 
     def build_writer(self, task: Task) -> Writer:
         """Return the storage of a task that has been assigned to a node."""

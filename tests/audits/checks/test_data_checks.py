@@ -119,3 +119,52 @@ def test_only_a_database_with_data_needs_a_version(tmp_path, keys, is_reported):
     finding = run(setup, Release("db", "broken")).get("untagged-image")
     assert (finding is not None) is is_reported
     assert finding is None or (finding.severity == "outage" and fails(finding))
+
+
+GLOBAL = {"mode": "global"}
+THREE_NODES = {"managers": 1, "workers": 2}
+
+
+def mount(image, target, **keys):
+    return {"image": image, "volumes": [f"data:{target}"], "deploy": GLOBAL, **keys}
+
+
+@pytest.mark.parametrize(
+    "service",
+    [
+        {**DB, "deploy": GLOBAL},
+        {**DB, "deploy": {"replicas": 3, "placement": {"max_replicas_per_node": 1}}},
+        {**DB, "volumes": [f"/srv/db:{DATA}"], "deploy": GLOBAL},
+        mount("mongo:7", "/data/db", environment=["MONGO_HOST=db"]),
+        mount("shop/mysql:8", "/var/lib/mysql"),
+    ],
+)
+def test_tasks_of_a_database_with_local_data_are_separate_databases(tmp_path, service):
+    setup = prepare(tmp_path, {"db": service}, cluster=THREE_NODES)
+    finding = run(setup, Release("db", "good"))["two-writers"]
+    assert finding.severity == "data"
+    assert "separate databases" in finding.message
+    assert fails(finding)
+
+
+@pytest.mark.parametrize(
+    ("service", "scenario"),
+    [
+        ({**DB, "deploy": GLOBAL | PINNED}, {}),
+        ({**DB, "deploy": GLOBAL | {"endpoint_mode": "dnsrr"}}, {}),
+        ({**DB, "deploy": GLOBAL}, {"applications": {"db": {"state": "quorum"}}}),
+        ({**DB, "deploy": GLOBAL}, {"applications": {"db": {"state": "none"}}}),
+        ({**DB, "deploy": GLOBAL, "command": "sh /backup.sh"}, {}),
+        (mount("redis:7", "/data"), {}),
+        (mount("shop/agent:1", "/state"), {}),
+        (mount("mongo:7", "/data/db", command="--replSet shop"), {}),
+        (mount("cockroachdb/cockroach:v24.1.0", "/cockroach/cockroach-data"), {}),
+        (mount("cassandra:4", "/var/lib/cassandra", environment=["CASSANDRA_SEEDS=seed"]), {}),
+        (mount("couchdb:3", "/opt/couchdb/data", environment=["PEERS=tasks.db"]), {}),
+    ],
+)
+def test_clusters_caches_agents_and_single_tasks_are_not_separate_databases(
+    tmp_path, service, scenario
+):
+    setup = prepare(tmp_path, {"db": service}, cluster=THREE_NODES, **scenario)
+    assert "two-writers" not in run(setup, Release("db", "good"))

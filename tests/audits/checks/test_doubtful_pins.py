@@ -122,3 +122,18 @@ def test_a_pin_must_allow_a_node_with_the_existing_volume(name, nodes, is_doubtf
     Path("on.yaml").write_text(format_scenario_data({"simswarm": 1, "cluster": cluster}))
     file = write_stack("stack.yml", "node.hostname == w1")
     assert bool(list_doubts(file, InputOptions(on=Path("on.yaml")), name)) == is_doubtful
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("labeled", "verdict"), [((), "undecided"), (("w1",), "pass"), (("w1", "w2"), "fail")]
+)
+def test_a_global_database_is_judged_by_the_known_nodes_with_its_label(labeled, verdict):
+    db = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
+    db["deploy"] = {"mode": "global", "placement": {"constraints": ["node.labels.db == yes"]}}
+    file = write_stack("stack.yml", db=db)
+    nodes = {name: {"labels": {"db": "yes"}} for name in labeled}
+    cluster = {"simswarm": 1, "cluster": {"managers": 1, "workers": 2, "nodes": nodes}}
+    Path("cluster.yaml").write_text(format_scenario_data(cluster))
+    report = simswarm.audit(file, on="cluster.yaml" if labeled else None)
+    assert report.to_json()["verdict"] == verdict

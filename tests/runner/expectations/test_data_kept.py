@@ -217,3 +217,69 @@ def test_data_in_an_anonymous_volume_never_passes(events):
 
 def test_a_service_without_state_may_have_an_anonymous_volume():
     assert judged("", "applications: {db: {state: none}}", volumes="/data").verdict == "pass"
+
+
+def evaluate_database(keys: str, events: str = RESTART, more: str = "") -> ExpectationResult:
+    text = f"""
+simswarm: 1
+cluster: {{managers: 1, workers: 2}}
+stack: {{services: {{db: {{{keys}}}}}, volumes: {{pg: }}}}
+events: [{events}]
+expect: [data_kept: db]
+{more}"""
+    (result,) = simswarm.run(text).expectations
+    return result
+
+
+POSTGRES = "image: 'postgres:16', volumes: ['pg:/var/lib/postgresql/data']"
+GLOBAL = "deploy: {mode: global}"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("deploy", "events"),
+    [(GLOBAL, RESTART), ("deploy: {replicas: 1}", "{at: 10s, scale: {db: 3}}")],
+)
+def test_separate_databases_pass_only_if_they_are_declared_to_replicate(deploy, events):
+    result = evaluate_database(f"{POSTGRES}, {deploy}", events)
+    assert result.verdict == "undecided"
+    line = result.message.partition(", add ")[2]
+    assert evaluate_database(f"{POSTGRES}, {deploy}", events, line).verdict == "pass"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "keys",
+    [
+        f"{POSTGRES}, deploy: {{mode: global, placement: {{constraints: [{PINNED}]}}}}",
+        f"image: 'redis:7', volumes: ['pg:/data'], {GLOBAL}",
+        f"image: 'shop/agent:1', volumes: ['pg:/state'], {GLOBAL}",
+        f"image: 'mongo:7', volumes: ['pg:/data/db'], command: --replSet shop, {GLOBAL}",
+    ],
+)
+def test_single_tasks_caches_agents_and_clusters_keep_their_data(keys):
+    assert evaluate_database(keys).verdict == "pass"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("image", "target", "variable"),
+    [
+        ("apache/kafka:3.9.0", "/var/lib/kafka/data", "KAFKA_LOG_DIR"),
+        ("n8nio/n8n:1.60.0", "/home/node/.n8n", "N8N_USER_FOLDER"),
+    ],
+)
+def test_a_directory_from_an_env_file_is_not_redacted(tmp_path, image, target, variable):
+    (tmp_path / "db.env").write_text(f"{variable}=/elsewhere\n")
+    path = tmp_path / "scenario.yaml"
+    path.write_text(f"""
+simswarm: 1
+cluster: {{managers: 1, workers: 0}}
+stack:
+  services: {{db: {{image: "{image}", volumes: ["pg:{target}"], env_file: db.env}}}}
+  volumes: {{pg: }}
+events: [{RESTART}]
+expect: [data_kept: db]
+""")
+    (result,) = simswarm.run(path).expectations
+    assert (result.verdict, "/elsewhere" in result.message) == ("fail", True)
