@@ -7,6 +7,8 @@ from enum import Enum, auto
 from typing import Any, NamedTuple
 
 Keys = tuple[str, ...]
+PLACEHOLDER_PREFIX = "unset-"
+"""The start of the text that replaces an unset variable."""
 
 
 class Effect(Enum):

@@ -1,19 +1,7 @@
-"""The real Traefik, polling a served swarm, finds the backends that the model predicts.
-
-Traefik runs in a network namespace of its own, so it can't reach anything but the Unix sockets.
-It is available from conda-forge: `micromamba create -p DIR -c conda-forge traefik`.
-"""
+"""The real Traefik, polling a served swarm, finds the backends that the model predicts."""
 
 import json
-import shutil
-import subprocess
-import sys
-import tempfile
-import time
 from collections import defaultdict
-from contextlib import contextmanager
-from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
@@ -21,16 +9,10 @@ from simswarm.scenario.loading.load import load_data
 from simswarm.scenario.model.applications import Resolve
 from simswarm.scenario.programs.polling import Poller
 from simswarm.scenario.programs.services import Services
+from tests.serve.real_traefik import provider_flags, require_traefik, run_traefik, wait_for
 from tests.serve.served import served_in_thread
 
 pytestmark = pytest.mark.slow
-
-API = ["--api.insecure", "--entrypoints.traefik.address=127.0.0.1:8080"]
-FETCH = """
-import urllib.request
-opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-print(opener.open("http://127.0.0.1:8080/api/rawdata").read().decode())
-"""
 
 
 def backend(name, *labels, networks=("front", "back"), **keys):
@@ -76,60 +58,11 @@ def build_scenario(services):
 
 @pytest.fixture
 def swarm(tmp_path):
-    if not all(map(shutil.which, ("traefik", "unshare", "nsenter", "ip"))):
-        pytest.skip("needs traefik 3, unshare, nsenter and ip on PATH")
-    if subprocess.run(["unshare", "-n", "true"], capture_output=True).returncode:
-        pytest.skip("needs the permission to create a network namespace")
+    require_traefik()
     (tmp_path / "swarm.yaml").write_text(json.dumps(build_scenario(BACKENDS)))
     with served_in_thread(tmp_path / "swarm.yaml", speed=0) as server:
         server.converge()
         yield server
-
-
-def provider_flags(swarm, node="m1", interval="100ms"):
-    endpoint = f"--providers.swarm.endpoint={swarm.host(node)}"
-    polls = [
-        f"--providers.swarm.refreshSeconds={interval}",
-        "--providers.providersThrottleDuration=0s",
-    ]
-    return [*API, endpoint, *polls]
-
-
-class Traefik(NamedTuple):
-    pid: int
-    log: Path
-
-    def read_routes(self):
-        """Return the addresses of each service that Traefik has found in the swarm."""
-        command = ["nsenter", "-t", str(self.pid), "-n", sys.executable, "-S", "-c", FETCH]
-        done = subprocess.run(command, capture_output=True, timeout=30)
-        services = {} if done.returncode else json.loads(done.stdout).get("services", {})
-        return {
-            name.removesuffix("@swarm"): {
-                server["url"].removeprefix("http://").removesuffix(":80")
-                for server in service["loadBalancer"]["servers"]
-            }
-            for name, service in services.items()
-            if name.endswith("@swarm")
-        }
-
-
-@contextmanager
-def run_traefik(flags, env=()):
-    script = 'ip link set lo up && exec env "$@"'
-    command = ["unshare", "-n", "sh", "-c", script, "sh", *env, "traefik", *flags]
-    with tempfile.NamedTemporaryFile() as log, subprocess.Popen(command, stdout=log) as process:
-        try:
-            yield Traefik(process.pid, Path(log.name))
-        finally:
-            process.kill()
-
-
-def wait_for(read, seconds=30):
-    deadline = time.monotonic() + seconds
-    while not (result := read()) and time.monotonic() < deadline:
-        time.sleep(0.1)
-    return result
 
 
 def predict_networks(flags, env):

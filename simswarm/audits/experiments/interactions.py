@@ -24,6 +24,7 @@ from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.programs.inference import find_service_references
 from simswarm.scenario.programs.services import Services
+from simswarm.scenario.programs.traefik.routers import list_contributors
 from simswarm.swarm.model.specs import UpdateOrder
 
 
@@ -103,6 +104,11 @@ class Interactions:
         for settings in route.applications.values():
             for call in Application.model_validate(settings).calls or ():
                 yield from self._resolve(call.names)
+        if flow.through is not None:
+            # Traefik has a middleware only while the service that defines it runs.
+            everyone = [profile.spec for profile in self.profiles.values()]
+            for name in self._resolve(filter(None, (flow.service,))):
+                yield from list_contributors(self.profiles[name].spec, everyone)
         # A proxy may discover its backends through a service that has the Docker socket.
         socket_proxies = self.services.socket_proxies
         for name in route.path[:-1]:

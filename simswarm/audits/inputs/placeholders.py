@@ -31,10 +31,9 @@ from simswarm.docker.compose.variables import (
 )
 from simswarm.docker.compose.yaml import NonStringKeyMapping
 from simswarm.scenario.programs.mount_contents import classify_path
-from simswarm.scenario.unset_variables import Effect, Keys, UnsetVariable
+from simswarm.scenario.unset_variables import PLACEHOLDER_PREFIX, Effect, Keys, UnsetVariable
 from simswarm.swarm.model.constraints import parse_label_key
 
-_PREFIX = "unset-"
 _MAX_NAME_LENGTH = 18
 """The longest variable name that a placeholder spells out. Object names have 63 characters."""
 _PORTS = range(20_000, 30_000)
@@ -76,12 +75,12 @@ def _format_placeholder(variable: str) -> str:
     name = variable.lower().replace("_", "-").strip("-")
     if not 0 < len(name) <= _MAX_NAME_LENGTH:
         name = f"{name[:9]}{zlib.crc32(variable.encode()):08x}"
-    return _PREFIX + name
+    return PLACEHOLDER_PREFIX + name
 
 
 def _format_directory(variable: str) -> str:
     # In capitals, a name such as NFS_DIR isn't taken for evidence of shared storage.
-    return _PREFIX + variable.upper()
+    return PLACEHOLDER_PREFIX + variable.upper()
 
 
 def _choose_port(name: str) -> int:

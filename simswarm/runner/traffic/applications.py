@@ -13,6 +13,7 @@ from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.polling import TaskDiscovery
+from simswarm.runner.traffic.router_table import CurrentRouterTable
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import applications as model
 from simswarm.scenario.programs.inference import InferenceResult
@@ -131,6 +132,9 @@ class ServiceDirectory:
         if polling is None:
             return None
         flows = [flow for flow in self._inferred.flows if flow.through == service]
+        table = None
+        if polling.provider is not None:
+            table = CurrentRouterTable(self._view.committed, polling.provider, service)
         return TaskDiscovery(
             view=self._view,
             services=self._inferred.services,
@@ -139,6 +143,7 @@ class ServiceDirectory:
             networks=networks,
             find_services=partial(self._find_services, networks),
             upstreams={serialize_target(flow.to) for flow in flows},
+            table=table,
         )
 
     def _find_services(self, networks: Sequence[str], name: str) -> list[ServiceFacts]:

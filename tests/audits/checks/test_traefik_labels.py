@@ -6,6 +6,7 @@ import pytest
 
 from simswarm.audits.checks.causes import identify_causes
 from simswarm.audits.checks.reachability import describe_doubtful_routes
+from simswarm.audits.experiments.interactions import Interactions
 from tests.audits.checks.test_reachability import (
     PRICES,
     ROUTE,
@@ -15,7 +16,7 @@ from tests.audits.checks.test_reachability import (
     traefik,
     web,
 )
-from tests.audits.probed import set_up
+from tests.audits.probed import run_experiments, set_up
 
 RULE = {"traefik.http.routers.web.rule": "Host(`shop.example`)"}
 TCP_RULE = {"traefik.tcp.routers.ssh.rule": "HostSNI(`*`)"}
@@ -74,3 +75,33 @@ def test_the_advice_says_that_an_older_traefik_ignores_the_swarm_label(tmp_path)
     )
     assert probe.fix_description.startswith("set traefik.docker.network=")
     assert probe.fix_description.endswith("reads traefik.swarm.network only from version 3.2.2")
+
+
+def test_the_probe_of_a_router_runs_the_service_that_defines_it_differently(tmp_path):
+    blog = web("front", labels=ROUTE | {"traefik.http.routers.web.rule": "Host(`blog.example`)"})
+    setup = set_up(tmp_path, {"proxy": traefik(), "web": web("front"), "blog": blog})
+    findings = run_experiments(setup, list_probes(setup))
+    assert ["blog and web define the router" in found.cause for found in findings] == [True, True]
+
+
+def test_requests_run_with_the_service_that_defines_their_middleware(tmp_path):
+    shop = web("front", labels=ROUTE | {"traefik.http.routers.web.middlewares": "zip"})
+    port = "traefik.http.services.{}.loadbalancer.server.port"
+    services = {
+        "proxy": traefik(),
+        "web": shop,
+        "tools": web("front", labels=ZIP | {port.format("tools"): "80"}),
+        "blog": web("front", labels={port.format("blog"): "80"}),
+    }
+    setup = set_up(tmp_path, services)
+    interactions = Interactions(setup.audit_input.scenario, setup.services, setup.profiles)
+    assert not list_probes(setup)
+    assert interactions.find_involved("web", setup.profiles["web"].route) == {*services} - {"blog"}
+
+
+def test_an_unknown_middleware_is_a_finding_unless_traefik_is_elsewhere(tmp_path):
+    shop = web("front", labels=ROUTE | {"traefik.http.routers.web.middlewares": "sso"})
+    (probe,) = list_probes(set_up(tmp_path, {"proxy": traefik(), "web": shop}))
+    assert "no other stack defines 'sso' for proxy" in probe.weakness.assumptions
+    notes = describe_doubtful_routes(set_up(tmp_path, {"web": shop}), ())
+    assert not any("middleware" in note for note in notes)

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
+from simswarm.scenario.programs.traefik.failover import read_failover
 from simswarm.scenario.programs.traefik.routers import list_auth_addresses
+from simswarm.scenario.programs.traefik.settings import read_provider
+from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 
 
@@ -32,3 +37,17 @@ def test_every_forwardauth_of_a_router_that_serves_requests_is_listed() -> None:
     )
     expected = ["http://sso:4181", "http://bouncer/check", "http://own"]
     assert list_auth_addresses(app, [shared, app]) == expected
+
+
+@pytest.mark.parametrize(
+    ("image", "text", "seconds"),
+    [("traefik:2.11", "2", (30, 5)), ("traefik:2.11", "2s", (2, 2)), ("traefik:3", "2", (2, 2))],
+)
+def test_traefik_2_ignores_the_periods_of_a_health_check_without_a_unit(
+    image: str, text: str, seconds: tuple[int, int]
+) -> None:
+    settings = ("path=/", f"interval={text}", f"timeout={text}")
+    app = service("app", *(f"services.app.loadbalancer.healthcheck.{line}" for line in settings))
+    check = read_failover(read_provider(ContainerSpec(image=image), {}), app, ()).check
+    assert check is not None
+    assert (check.interval / SECOND, check.timeout / SECOND) == seconds

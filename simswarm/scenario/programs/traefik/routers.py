@@ -1,16 +1,62 @@
-"""Reads the HTTP routers, load balancers and middlewares that a service's labels define."""
+"""Builds Traefik's table from the specs of services, and reads a service's routers in it."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Mapping, Sequence
-from typing import TypeAlias
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
-from simswarm.scenario.programs.traefik.backends import select_traefik_labels
+from simswarm.scenario.programs.traefik.backends import (
+    Discovered,
+    Ignored,
+    classify_backend,
+    find_missing_port,
+)
+from simswarm.scenario.programs.traefik.definitions import Definitions, parse_definitions
+from simswarm.scenario.programs.traefik.settings import Provider
+from simswarm.scenario.programs.traefik.table import RouterTable, Source
 from simswarm.swarm.model.specs import ServiceSpec
 
-Settings: TypeAlias = Mapping[str, str]
-"""The settings of one router, load balancer or middleware, by their lowercase path."""
+_IDLE = Ignored("it has no running task")
+
+
+class LabelledService(NamedTuple):
+    """The parsed labels of a service, as its sources for the table."""
+
+    running: Source
+    idle: Source
+    """The source while the service has no running task."""
+
+    @property
+    def definitions(self) -> Definitions:
+        """The definitions in the labels under `deploy`."""
+        return self.running.definitions
+
+
+def read_labels(provider: Provider, spec: ServiceSpec) -> LabelledService:
+    """Return what a service contributes to the table of a Traefik with these settings."""
+    on_containers = parse_definitions(spec.name, spec.task.container.labels).settings
+    source = Source(read_definitions(spec), on_containers=frozenset(on_containers))
+    backend = classify_backend(provider, spec)
+    if not isinstance(backend, Discovered):
+        ignored = backend if isinstance(backend, Ignored) else Ignored("it isn't enabled")
+    elif missing := find_missing_port(spec):  # No setting of Traefik makes up for it.
+        ignored = missing
+    else:
+        # Traefik reads the labels with each running task, or with the virtual IP.
+        idle = source if backend.uses_virtual_ip else source._replace(ignored=_IDLE)
+        return LabelledService(source, idle)
+    source = source._replace(ignored=ignored)
+    return LabelledService(source, source)
+
+
+def read_definitions(spec: ServiceSpec) -> Definitions:
+    """Return the definitions in a service's labels under `deploy`."""
+    return parse_definitions(spec.name, spec.labels)
+
+
+def join_labels(provider: Provider, specs: Iterable[ServiceSpec]) -> RouterTable:
+    """Return the table that would result if Traefik read the labels of all these services."""
+    return RouterTable(provider, (Source(read_definitions(spec)) for spec in specs))
 
 
 def list_auth_addresses(spec: ServiceSpec, everyone: Sequence[ServiceSpec]) -> list[str]:
@@ -18,48 +64,21 @@ def list_auth_addresses(spec: ServiceSpec, everyone: Sequence[ServiceSpec]) -> l
 
     The labels of `everyone` may define these middlewares.
     """
+    own = read_definitions(spec)
+    if not any("middlewares" in settings for settings in own.settings.values()):
+        return []
     addresses = (
         middleware["forwardauth.address"]
-        for middlewares in list_serving_routers(spec, everyone)
+        for middlewares in join_labels(Provider(), everyone).list_serving_routers(own)
         for middleware in middlewares
         if "forwardauth.address" in middleware
     )
     return list(dict.fromkeys(addresses))
 
 
-def list_serving_routers(spec: ServiceSpec, others: Iterable[ServiceSpec]) -> list[list[Settings]]:
-    """Return the middlewares of each router of a service that doesn't just redirect."""
-    defined: dict[str, Settings] = {}
-    for other in (*others, spec):
-        defined |= group_labels(other, "middlewares")
-    routers = (
-        _list_middlewares(router.get("middlewares", ""), defined)
-        for router in group_labels(spec, "routers").values()
-    )
-    return [
-        middlewares
-        for middlewares in routers
-        if not any(key.startswith("redirectscheme") for keys in middlewares for key in keys)
-    ]
-
-
-def group_labels(spec: ServiceSpec, section: str) -> dict[str, dict[str, str]]:
-    """Return the settings of each HTTP router, service or middleware, by its name."""
-    groups: dict[str, dict[str, str]] = {}
-    for key, value in select_traefik_labels(spec.labels).items():
-        if match := re.fullmatch(rf"traefik\.http\.{section}\.([^.]+)\.(.+)", key):
-            groups.setdefault(match[1], {})[match[2]] = value
-    return groups
-
-
-def _list_middlewares(names: str, defined: Mapping[str, Settings]) -> list[Settings]:
-    """Return the settings of a list of middlewares, including those in chains, in their order."""
-    remaining = dict(defined)
-    found: list[Settings] = []
-    pending = names.split(",")
-    while pending:
-        name = re.sub("@(swarm|docker)$", "", pending.pop(0).strip().lower())
-        if settings := remaining.pop(name, None):
-            found.append(settings)
-            pending[:0] = settings.get("chain.middlewares", "").split(",")
-    return found
+def list_contributors(spec: ServiceSpec, everyone: Iterable[ServiceSpec]) -> list[str]:
+    """Return the services whose labels may decide whether Traefik has a route to a service."""
+    own = read_definitions(spec)
+    if not own.settings:
+        return []
+    return join_labels(Provider(swarm="enabled"), everyone).list_contributors(own)
