@@ -8,8 +8,8 @@ import subprocess
 import pytest
 
 from simswarm.scenario.loading.load import load_data
+from simswarm.scenario.programs.router_faults import find_router_faults
 from simswarm.scenario.programs.services import Services
-from simswarm.scenario.programs.traefik.declared import find_router_faults
 from simswarm.scenario.programs.traefik.faults import (
     ForeignBalancer,
     SharedBalancer,
