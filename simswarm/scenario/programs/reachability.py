@@ -48,7 +48,7 @@ def find_unreachable_hosts(caller: KnownService, services: Services) -> Iterator
     for mention in mentions:
         if (
             mention.setting not in working_settings
-            and _is_required_address(caller, mention)
+            and _is_required_address(caller, mention, services)
             and not _is_meant_for_another_program(caller, mention, services)
         ):
             yield mention
@@ -57,7 +57,7 @@ def find_unreachable_hosts(caller: KnownService, services: Services) -> Iterator
 def find_required_hosts(caller: KnownService, services: Services) -> Iterator[Mention]:
     """Yield each reference to a service that the caller needs, whether or not it resolves."""
     for mention in find_used_hosts(caller, caller.spec, services):
-        if _is_required_address(caller, mention):
+        if _is_required_address(caller, mention, services):
             yield mention
 
 
@@ -71,7 +71,7 @@ def find_unknown_hosts(caller: KnownService, services: Services) -> Iterator[Men
         if (
             mention.setting not in known_settings
             and (mention.is_redacted or not _NO_SERVICE_NAME.fullmatch(mention.host))
-            and _is_required_address(caller, mention)
+            and _is_required_address(caller, mention, services)
             and not _can_resolve(caller, mention.host, services)
         ):
             yield mention
@@ -94,8 +94,8 @@ def _can_resolve(caller: KnownService, host: str, services: Services) -> bool:
     return host.lower() in map(str.lower, (*extra_hosts, *hostnames))
 
 
-def _is_required_address(caller: KnownService, mention: Mention) -> bool:
-    if "." in extract_service_name(mention.host):
+def _is_required_address(caller: KnownService, mention: Mention, services: Services) -> bool:
+    if "." in extract_service_name(mention.host) and not services.has_network_suffix(mention.host):
         return False  # An alias such as auth.example.com is in the public DNS too.
     is_bare_word = mention.address == mention.host and not mention.host.startswith("tasks.")
     if mention.place == "command":

@@ -143,6 +143,14 @@ def extract_service_name(name: str) -> str:
     return name.lower().removeprefix("tasks.")
 
 
+def list_dns_names(names: Iterable[str], network: str) -> list[str]:
+    """Return the lowercase names that refer to a service, from its name and aliases on a network.
+
+    Each may end in the network's name, as in `db.shop_default`. Source: libnetwork sandbox.go.
+    """
+    return [form.lower() for name in names for form in (name, f"{name}.{network}")]
+
+
 def has_overlap(first: Iterable[str], second: Collection[str]) -> bool:
     """Return True if two groups of subnets, or of addresses with a prefix, share an address."""
     return any(

@@ -14,6 +14,7 @@ from simswarm.swarm.base.trace.traffic import Via
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.gossip.discovery import LoadBalancer, ServiceDiscovery
 from simswarm.swarm.node.networks import NodeNetworks
+from simswarm.worlds.dns_names import list_lookups
 from simswarm.worlds.sim.traffic.requests import Route
 
 
@@ -47,8 +48,9 @@ Destination: TypeAlias = PublishedPort | Name | Address
 def look_up(tables: NodeNetworks, name: str, networks: Iterable[str]) -> list[Address]:
     """Resolve a name in a node's DNS, using the first network on which the name exists."""
     discovery = tables.discovery
-    for network in filter(tables.is_attached_to, networks):
-        if addresses := discovery.resolve(network, name):
+    joined = {tables.get_network_name(id): id for id in networks if tables.is_attached_to(id)}
+    for network, host in list_lookups(name.lower(), joined):
+        if addresses := discovery.resolve(network, host):
             return [
                 Address(name, network, address, _is_virtual_address(discovery, network, address))
                 for address in addresses
