@@ -9,14 +9,15 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from types import NoneType
 from typing import TYPE_CHECKING, Any, Literal
 
 from simswarm.live.supervisor.real_time import RealTimeWorld
-from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import Flow, Scenario, actions
 from simswarm.scenario.model import applications as model
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.scenario.programs.call_plans import plan_calls
 from simswarm.scenario.programs.containers import build_simulated_image, forecast_service
 from simswarm.scenario.programs.inference import (
     find_flow_targets,
@@ -31,6 +32,7 @@ from simswarm.worlds.live.guest import commands
 from simswarm.worlds.live.stub.role import CALL_PORT, Application, Call, Callee
 from simswarm.worlds.sim.distributions import U32, sampler
 from simswarm.worlds.sim.machine.images import Images, find_matching_image_name
+from simswarm.worlds.sim.traffic import applications as simulated
 from simswarm.worlds.sim.traffic.requests import BY_PORT
 
 if TYPE_CHECKING:
@@ -232,27 +234,25 @@ class StubPlanner:
     ) -> Application:
         written = self._get_configured_application(service)
         flows = self._inferred.flows
-        calls = [_convert_call(call) for call in written.calls or ()]
-        by_names = {tuple(call.names): call for call in calls}
-        upstreams = dict.fromkeys(
-            serialize_target(flow.to) for flow in flows if flow.through == service.name
-        )
+        plan = plan_calls(self._inferred, service.name)
+        sites = {to: list(map(_convert_call, calls)) for to, calls in plan.sites.items()}
         takes = sampler(written.takes or model.TAKES)
         needs = written.needs
         resolve = written.resolve and written.resolve.every
         if poller := self._inferred.find_poller(service.name):
             resolve = poller.configure(service.spec).interval
         steps = range(U32 // SAMPLES // 2, U32, U32 if takes.constant else U32 // SAMPLES)
-        names = [name for call in calls for name in call.names]
+        names = [name for call in chain(plan.calls, *plan.sites.values()) for name in call.names]
         return Application(
             takes=[takes.at(step) / SECOND for step in steps],
             needs_timeout=(written.needs_timeout or model.NEEDS_TIMEOUT) / SECOND,
             patience=max((flow.timeout for flow in flows), default=model.NEEDS_TIMEOUT) / SECOND,
             ports=self._list_stub_ports(service),
             names=sorted({name for names in service.names.values() for name in names}),
-            calls=calls,
-            upstreams=[by_names.get((name,), Call((name,))) for name in upstreams],
-            callees=dict(self._resolve_callees([*names, *needs, *upstreams], service, real)),
+            calls=list(map(_convert_call, plan.calls)),
+            sites=sites,
+            cached_names=plan.cached_names,
+            callees=dict(self._resolve_callees([*names, *needs], service, real)),
             needs_to_start=[name for name in needs if needs[name] == "exit"],
             needs_for_health=[name for name in needs if needs[name] == "unhealthy"],
             capacity=written.capacity,
@@ -320,9 +320,9 @@ class StubPlanner:
         return flow.via not in BY_PORT and service.name in reached
 
 
-def _convert_call(call: model.Call) -> Call:
+def _convert_call(call: simulated.Call) -> Call:
     timeout = None if call.timeout is None else call.timeout / SECOND
-    return Call(call.names, timeout, call.connections == "kept", call.optional)
+    return Call(call.names, timeout, call.is_persistent, call.is_optional, call.uses_dns)
 
 
 def _list_program_paths(container: ContainerSpec) -> Iterator[str]:

@@ -55,19 +55,17 @@ class Outlooks:
         written = self._inferred.applications.get(service, Application())
         flows = [flow for flow in self._inferred.flows if flow.through == service]
         selectors = [serialize_target(flow.to) for flow in flows if flow.service is None]
-        names = [name for call in written.calls or () for name in call.names]
-        names += [serialize_target(flow.to) for flow in flows]
         quorum = find_quorum_services(self._view, service)
         return SwarmView(
             {selector: self._directory.select_services(selector) for selector in selectors},
-            self._resolve_tasks_by_name(names, service, node)
+            self._resolve_tasks_by_name(service, node)
             if written.resolve and written.resolve.is_polling
             else None,
             not quorum or self._directory.has_quorum(node, quorum),
         )
 
     def _resolve_tasks_by_name(
-        self, names: list[str], service: str, node: str
+        self, service: str, node: str
     ) -> dict[str, list[tuple[str, str]]] | None:
         tasks = self._view.committed.services_by_name[service].tasks.values()
         networks = [
@@ -85,5 +83,5 @@ class Outlooks:
                 (to.name, to.address if isinstance(to, Address) else "")
                 for to, *_ in discovery.list_backends(name)
             ]
-            for name in names
+            for name in self._directory.application(service).cached_names
         }

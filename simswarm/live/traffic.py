@@ -29,6 +29,7 @@ from simswarm.runner.traffic.flows import (
     TrafficRunner,
     infer_container_port,
 )
+from simswarm.scenario.model.applications import Call
 from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.entropy import Entropy
@@ -172,8 +173,11 @@ class LiveTraffic(TrafficRunner):
         if request.via == "vip" and has_virtual_ip(view, request.service, request.networks):
             return NO_IPVS.format(f"the virtual IP of {request.service}")
         assert state.service is not None, "expected the traffic flow to have a service"
-        upstream = self._choose_upstream(state).service if flow.through else ""
-        name = find_called_virtual_ip(view, flow.through or state.service.spec.name, upstream)
+        passed_on: tuple[Call, ...] = ()
+        if (site := self._inferred.find_site(flow)) is not None:
+            selected = Call(to=state.service.spec.name)
+            passed_on = (*site.own_calls, *site.guards, site.upstream if flow.service else selected)
+        name = find_called_virtual_ip(view, flow.through or state.service.spec.name, passed_on)
         return NO_IPVS.format(f"the virtual IP of {name}") if name else ""
 
     def _on_attempt(self, sent: PendingRequest, outcome: RequestOutcome) -> None:

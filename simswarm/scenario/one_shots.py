@@ -166,7 +166,7 @@ def _is_addressed(service: KnownService, scenario: Scenario, services: Services)
 
 def _find_requested_services(scenario: Scenario, services: Services) -> list[KnownService]:
     """Return the services that the requests of clients reach, directly or through calls."""
-    flows = tuple(list_client_flows(scenario, services))
+    flows = tuple(list_client_flows(scenario, services, guessed={}))
     inferred = infer_applications(scenario.model_copy(update={"traffic": flows}))
     return [services.by_name[name] for flow in inferred.flows for name in inferred.list_path(flow)]
 

@@ -17,6 +17,7 @@ from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.state.dependencies import find_called_virtual_ip
 from simswarm.runner.state.readiness import describe_stale_tables
 from simswarm.scenario.loading.load import load_scenario, read_scenario
+from simswarm.scenario.model.applications import Call
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 
 SHOP = """
@@ -67,7 +68,7 @@ expect: [{eventually: "flows.proxied.errors['timed out'] > 0"}]
 def test_a_virtual_ip_is_found_anywhere_behind_the_entry(applications, upstream, name):
     runner = ScenarioRunner(load_scenario(f"{SHOP}applications: {applications}\n"))
     runner.form()
-    assert find_called_virtual_ip(runner.simulation.view, "proxy", upstream) == name
+    assert find_called_virtual_ip(runner.simulation.view, "proxy", [Call(to=upstream)]) == name
 
 
 def test_trace_records_show_when_the_tables_of_the_nodes_are_stale():

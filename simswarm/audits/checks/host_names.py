@@ -110,7 +110,7 @@ def check_lost_hosts(
             "unreachable",
             f"{caller.name} can't reach {mention.host}, so every call fails",
             f"the new version has no service or alias of that name ({mention.evidence})",
-            ("command",) if mention.place == "command" else ("environment",),
+            mention.stack_keys,
             assumptions=list_call_assumptions(caller, mention.host, is_declared=False),
             subjects=(mention.host,),
         )

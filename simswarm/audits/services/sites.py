@@ -45,7 +45,7 @@ class Site:
 def find_sites(inferred: InferenceResult) -> dict[str, Site]:
     """Return the sites by the name of their service. A proxy is a site only behind another one."""
     services = inferred.services
-    known = (Flow.model_validate(flow) for flow in list_entry_flows(services))
+    known = (Flow.model_validate(flow) for flow in list_entry_flows(services, guessed={}))
     routes = [flow for flow in known if flow.through is not None]
     backends: dict[str, set[str]] = {}
     for flow in (*routes, *inferred.flows):

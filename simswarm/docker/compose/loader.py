@@ -350,7 +350,9 @@ class _Loader(NamedTuple):
         elif source.startswith("~"):
             self._warn("cannot expand '~', because the environment lacks HOME", path)
         is_windows = re.match(r"[A-Za-z]:[\\/]|\\\\[^\\]+\\", source) is not None
-        return replace(volume, source=source if is_windows else self._make_absolute_path(source))
+        if is_windows or source.startswith("/"):
+            return replace(volume, source=source)
+        return replace(volume, source=self._make_absolute_path(source), relative_source=source)
 
     def _load_declared_objects(
         self, content: Mapping[str, Any], section: str, decoder: Decoder
@@ -407,10 +409,11 @@ class _Loader(NamedTuple):
                 raise StackRefusal(message, (f"{kind}s", key))
             return declared
         path = self._make_absolute_path(declared.file)
+        located = replace(declared, file=path, written_file=declared.file)
         try:
-            return replace(declared, file=path, data=self.read(kind, declared.file))
+            return replace(located, data=self.read(kind, declared.file))
         except OSError as error:
-            return replace(declared, file=path, unreadable=format_os_error(error, path))
+            return replace(located, unreadable=format_os_error(error, path))
 
 
 def format_os_error(error: OSError, path: str) -> str:

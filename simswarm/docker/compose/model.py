@@ -216,6 +216,8 @@ class ServiceVolumeConfig(Value, frozen=True):
     bind: VolumeBind | None = None
     volume: VolumeVolume | None = None
     tmpfs: VolumeTmpfs | None = None
+    relative_source: str = ""
+    """The source of a bind mount as written, if it is relative to the stack file."""
 
 
 class FileReference(Value, frozen=True):
@@ -327,6 +329,8 @@ class FileObjectConfig(Value, frozen=True):
     driver: str = ""
     driver_opts: Labels = ()
     template_driver: str = ""
+    written_file: str = ""
+    """The path of the file as written; `file` is absolute."""
     data: bytes = b""
     """The content of the file."""
     unreadable: str = ""

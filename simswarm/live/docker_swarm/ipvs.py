@@ -42,7 +42,11 @@ def _describe_flow_problem(flow: Flow, inferred: InferenceResult) -> str | None:
     entries = _resolve([flow.through], inferred) if flow.through else targets
     if flow.via == "vip" and (virtual_ip := _describe_virtual_ip(entries)):
         return f"can't be measured: {NO_IPVS.format(virtual_ip)}"
-    callees = list(targets) if flow.through and not inferred.find_poller(flow.through) else []
+    callees = []
+    if (site := inferred.find_site(flow)) is not None:
+        callees += _resolve((guard.names[0] for guard in site.guards), inferred)
+        if not inferred.find_poller(flow.through or ""):
+            callees += _resolve(site.upstream.names, inferred) if flow.service else targets
     for target in targets:
         if application := inferred.applications.get(target.name):
             for call in application.calls or ():

@@ -29,3 +29,8 @@ class CommandFiles(NamedFiles):
             self.secrets.append(content)
         self.has_read_variables |= kept == "variables"
         return content
+
+    def list_directory(self, name: str, base: Path | None = None) -> list[str] | None:
+        """Return the sorted names in an in-memory directory, or None if the path isn't one."""
+        path = normpath(join(base or self._directory, name))
+        return self._files.list_directory(path) if self._files.is_directory(path) else None

@@ -128,6 +128,10 @@ def _infer_call_edges(scenario: Scenario) -> Iterator[Edge]:
             caller = Box(flow.through)
         for target in find_flow_targets(flow, services):
             yield Edge(caller, Box(target.name), inferred=is_inferred)
+        site = inferred.find_site(flow)
+        for host in (name for guard in (site.guards if site else ()) for name in guard.names):
+            guards = services.find_preferring_exact_name(host)
+            yield from (Edge(caller, Box(guard.name), inferred=True) for guard in guards)
     assumed = {assumption.key for assumption in inferred.assumptions}
     for name, application in inferred.applications.items():
         is_inferred = f"applications.{name}.calls" in assumed

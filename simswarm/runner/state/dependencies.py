@@ -51,13 +51,12 @@ def has_virtual_ip(view: ClusterView, name: str, networks: Sequence[str]) -> boo
     )
 
 
-def find_called_virtual_ip(view: ClusterView, service: str, upstream: str = "") -> str:
+def find_called_virtual_ip(view: ClusterView, service: str, passed_on: Sequence[Call] = ()) -> str:
     """Return the first DNS name that a service calls via a virtual IP, or an empty string.
 
-    If the service is a proxy, `upstream` is the name to which it forwards requests.
+    If the service is a proxy, `passed_on` has the calls that it makes for one site.
     """
     known = view.committed.services_by_name
-    passed_on: tuple[Call, ...] = (Call(to=upstream),) if upstream else ()
     behind = [name for call in passed_on for name in _resolve_callees(view, service, call)]
     for caller in filter(known.__contains__, find_called_services(view, [service, *behind])):
         application = view.applications.get(caller)

@@ -16,13 +16,14 @@ from simswarm.runner.traffic.polling import TaskDiscovery
 from simswarm.runner.traffic.router_table import CurrentRouterTable
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import applications as model
+from simswarm.scenario.programs.call_plans import plan_calls
 from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.scenario.programs.polling import Polling
 from simswarm.scenario.programs.traefik.backends import find_only_port
 from simswarm.swarm.base.time import Duration
 from simswarm.swarm.model.networks import DEFAULT_MTU, Attachment
 from simswarm.swarm.model.objects import TaskState
-from simswarm.worlds.sim.traffic.applications import Application, Call
+from simswarm.worlds.sim.traffic.applications import Application
 from simswarm.worlds.sim.traffic.routing import PublishedPort
 
 
@@ -40,18 +41,14 @@ class ServiceDirectory:
     def application(self, service: str) -> Application:
         """Return the application model of a service: its calls, timeouts and capacity."""
         settings = self._inferred.applications.get(service, model.Application())
-        calls = {
-            call.names: Call(call.names, call.timeout, call.connections == "kept", call.optional)
-            for call in settings.calls or ()
-        }
-        flows = [flow for flow in self._inferred.flows if flow.through == service]
-        upstreams = dict.fromkeys(serialize_target(flow.to) for flow in flows)
+        plan = plan_calls(self._inferred, service)
         needs = settings.needs
         return Application(
             takes=settings.takes or model.TAKES,
             needs_timeout=settings.needs_timeout or model.NEEDS_TIMEOUT,
-            calls=tuple(calls[call.names] for call in settings.calls or ()),
-            upstreams=tuple(calls.get((name,), Call((name,))) for name in upstreams),
+            calls=plan.calls,
+            sites=plan.sites,
+            cached_names=plan.cached_names,
             needs_to_start=tuple(name for name in needs if needs[name] == "exit"),
             needs_for_health=tuple(name for name in needs if needs[name] == "unhealthy"),
             capacity=settings.capacity,

@@ -12,7 +12,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Quorum
 from simswarm.scenario.one_shots import find_short_lived_services, is_periodic
 from simswarm.scenario.programs.containers import forecast_service
-from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
+from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.programs.storage import is_volume_optional
 from simswarm.scenario.safe_changes import Risk, assess_safety
@@ -65,9 +65,7 @@ def _find_services_in_requests(scenario: Scenario, inferred: InferenceResult) ->
     The requests of one run wouldn't do: they skip a call whenever an earlier one decides.
     """
     services = inferred.services
-    entries = [target for flow in inferred.flows for target in find_flow_targets(flow, services)]
-    proxies = {flow.through for flow in inferred.flows}
-    entries += [service for service in services if service.name in proxies]
+    entries: list[KnownService] = []
     for request in filter(None, (event.request for event in scenario.events)):
         if request.to is not None:
             entries += services.find_by_name_or_alias(request.to)
@@ -75,6 +73,7 @@ def _find_services_in_requests(scenario: Scenario, inferred: InferenceResult) ->
         for service in services:
             entries += [service for port in service.tcp_ports if port.published == request.port]
     names = {service.name for service in inferred.list_needed_services(entries, with_optional=True)}
+    names |= inferred.list_requested_services()
     states = [entry.state for name, entry in inferred.applications.items() if name in names]
     members = (name for state in states if isinstance(state, Quorum) for name in state.quorum)
     return {*names, *members, *(flow.source for flow in inferred.flows)}

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
-from simswarm.scenario.host_names import Mention
+from simswarm.scenario.host_names import CONFIGURATION, Mention
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Flow
@@ -92,7 +92,9 @@ def lint_unreachable_hosts(stack: LoadedStack) -> Iterator[Problem]:
     """
     if stack.has_errors:
         return
-    services = Services(Stack("", {}, stack.config, stack.services))
+    services = Services(
+        Stack("", {}, stack.config, stack.services, proxy_configs=stack.proxy_configs)
+    )
     for caller in services:
         hosts = {mention.host: mention for mention in find_unreachable_hosts(caller, services)}
         for mention in hosts.values():
@@ -103,8 +105,8 @@ def _report_unresolvable_host(
     stack: LoadedStack, caller: str, mention: Mention, hint: str
 ) -> Problem:
     message = f"'{mention.host}' shares no network with '{caller}' ({mention.evidence})"
-    key = "command" if mention.place == "command" else "environment"
-    return stack.document.problem("W230", message, stack.path(caller, key), hint, key=True)
+    path = stack.path(caller, *mention.stack_keys)
+    return stack.document.problem("W230", message, path, hint, key=True)
 
 
 def _list_references(
@@ -318,7 +320,7 @@ def _find_unresolvable_hosts(
                     host
                 ) and not services.resolve_from_caller(host, caller):
                     hint = f"no call is inferred; {COMMON_NETWORK_HINT}"
-                    if any(host in call.names for call in calls):
+                    if mention.place == CONFIGURATION or any(host in call.names for call in calls):
                         hint = (
                             f"requests will fail; {COMMON_NETWORK_HINT}, or set `calls` explicitly"
                         )

@@ -11,6 +11,7 @@ from typing import Annotated, Any, NamedTuple
 from simswarm.docker.compose.model import Config
 from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, invalid
 from simswarm.scenario.secrets_configs import SecretOrConfigData
+from simswarm.scenario.upstreams import ProxyConfig
 from simswarm.swarm.model.specs import ServiceSpec
 
 
@@ -32,6 +33,8 @@ class Stack(NamedTuple):
     """The files that the stack refers to, and that were replaced by placeholders."""
     unprefixed_config: Config | None = None
     """For a named stack, the parsed content before its objects got the prefix."""
+    proxy_configs: Mapping[str, ProxyConfig] = {}
+    """The configuration of each of the `services` that is given one of a proxy."""
 
     def get_deploy_arguments(self, name: str | None = None) -> tuple[Config, str | None]:
         """Return the file and the name for `docker stack deploy`; a named stack ignores `name`."""

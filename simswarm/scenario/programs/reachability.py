@@ -9,8 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from simswarm.scenario.host_names import Mention, find_host_mentions, normalize_key
-from simswarm.scenario.programs.inference import find_service_references, find_used_hosts
+from simswarm.scenario.host_names import CONFIGURATION, Mention, normalize_key
+from simswarm.scenario.programs.inference import (
+    find_hosts,
+    find_service_references,
+    find_used_hosts,
+)
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.networks import extract_service_name
@@ -67,7 +71,7 @@ def find_unknown_hosts(caller: KnownService, services: Services) -> Iterator[Men
     if _may_resolve_any_name(caller) or find_known_image(container.image).calls_nothing:
         return
     known_settings = {mention.setting for mention in find_service_references(caller.spec, services)}
-    for mention in find_host_mentions(container):
+    for mention in find_hosts(caller.spec, services):
         if (
             mention.setting not in known_settings
             and (mention.is_redacted or not _NO_SERVICE_NAME.fullmatch(mention.host))
@@ -97,6 +101,8 @@ def _can_resolve(caller: KnownService, host: str, services: Services) -> bool:
 def _is_required_address(caller: KnownService, mention: Mention, services: Services) -> bool:
     if "." in extract_service_name(mention.host) and not services.has_network_suffix(mention.host):
         return False  # An alias such as auth.example.com is in the public DNS too.
+    if mention.place == CONFIGURATION:
+        return True
     is_bare_word = mention.address == mention.host and not mention.host.startswith("tasks.")
     if mention.place == "command":
         container = caller.spec.task.container

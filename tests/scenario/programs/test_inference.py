@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -302,10 +303,17 @@ def test_a_proxy_with_ports_in_host_mode_is_entered_by_them_also_after_locking()
     [({}, "once"), ({"max_attempts": 3}, None), ({"condition": "none"}, None)],
 )
 def test_resolve_once_is_advised_for_nginx_if_it_restarts_until_it_can_resolve(
-    policy: dict[str, Any], expected: str | None
+    policy: dict[str, Any], expected: str | None, tmp_path: Path
 ) -> None:
-    proxy = TRAEFIK | {"image": "nginx:1.27", "deploy": {"restart_policy": policy}}
-    scenario = scenario_of({"proxy": proxy, "web": DB}, traffic=flow("web", through="proxy"))
+    (tmp_path / "site.conf").write_text("server { location / { proxy_pass http://web; } }")
+    proxy = TRAEFIK | {
+        "image": "nginx:1.27",
+        "volumes": ["./site.conf:/etc/nginx/conf.d/default.conf"],
+        "deploy": {"restart_policy": policy},
+    }
+    data = {"simswarm": 1, "stack": {"services": {"proxy": proxy, "web": DB}}}
+    (tmp_path / "site.yaml").write_text(json.dumps(data | {"traffic": flow("web")}))
+    scenario = load_scenario(tmp_path / "site.yaml")
     assert next((one.value for one in infer_applications(scenario).advice), None) == expected
 
 

@@ -244,7 +244,12 @@ def test_the_first_cause_is_passed_on_by_a_proxy(start, closed_port, call, cause
 def test_a_proxy_that_polls_follows_a_selector_only_at_its_polls(start):
     blue = start("blue").listening()
     outlook = SwarmView({"live": ["blue"]}, {"live": [("blue", HERE)]})
-    settings = {"outlook": outlook, "upstreams": [Call(["live"])], "callees": {"blue": blue.callee}}
+    settings = {
+        "outlook": outlook,
+        "sites": {"live": [Call(["live"])]},
+        "cached_names": ["live"],
+        "callees": {"blue": blue.callee},
+    }
     slow, quick = (start("proxy", resolve=every, **settings).listening() for every in (3600, 0.01))
     for proxy in (slow, quick):
         proxy.tell(("outlook", SwarmView({"live": []}, {"live": []})))

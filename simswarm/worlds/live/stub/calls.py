@@ -45,8 +45,6 @@ class Caller:
         self.swarm_view = role.swarm_view
         self._service = role.service
         self._application = role.application
-        calls = (*role.application.calls, *role.application.upstreams)
-        self._names = [name for call in calls for name in call.names]
         self._cached_targets: dict[str, list[_CallTarget]] = {}
         """Cached targets for each name, from startup or from the last poll."""
         self._round_robin_counters: Counter[str] = Counter()
@@ -55,7 +53,7 @@ class Caller:
 
     async def resolve_and_cache_dependencies(self) -> str:
         """Resolve and cache all dependencies. Return the first unresolvable name, or ""."""
-        for name in self._names:
+        for name in self._application.cached_names:
             known = self._cached_targets[name] = []
             for service in self.swarm_view.selected.get(name, (name,)):
                 with contextlib.suppress(OSError):
@@ -93,7 +91,7 @@ class Caller:
                 end = deadline if call.timeout is None else now + call.timeout
                 untried = len(names) - index
                 connect_by = now + (deadline - now) / untried if untried > 1 else end
-                if target := self._choose_target(name):
+                if target := self._choose_target(call, name):
                     failure = await self._send_request(target, call, connect_by, end, port)
                     service = self._get_callee(target.name).service
                     if failure is None:
@@ -105,9 +103,9 @@ class Caller:
                 self._failed_at[name] = time.monotonic()
         return cause
 
-    def _choose_target(self, name: str) -> _CallTarget | None:
+    def _choose_target(self, call: Call, name: str) -> _CallTarget | None:
         choices = self._cached_targets.get(name, [])
-        if self._application.resolve == "always":
+        if call.uses_dns or self._application.resolve == "always":
             choices = [
                 _CallTarget(service) for service in self.swarm_view.selected.get(name, (name,))
             ]

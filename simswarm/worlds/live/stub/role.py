@@ -25,6 +25,7 @@ class Call(NamedTuple):
     """The timeout per attempt in seconds, or None to use the caller's remaining time."""
     is_kept: bool = False
     is_optional: bool = False
+    uses_dns: bool = False
 
 
 class Callee(NamedTuple):
@@ -50,7 +51,8 @@ class Application(NamedTuple):
     names: Sequence[str] = ()
     """The service's name and aliases, in lowercase; empty if they are unknown."""
     calls: Sequence[Call] = ()
-    upstreams: Sequence[Call] = ()
+    sites: Mapping[str, Sequence[Call]] = {}
+    cached_names: Sequence[str] = ()
     callees: Mapping[str, Callee] = {}
     needs_to_start: Sequence[str] = ()
     needs_for_health: Sequence[str] = ()
@@ -113,7 +115,7 @@ def decode_role(message: Sequence[Any]) -> Role:
     plain = Application(*fields)
     application = plain._replace(
         calls=[Call(*call) for call in plain.calls],
-        upstreams=[Call(*call) for call in plain.upstreams],
+        sites={to: [Call(*call) for call in calls] for to, calls in plain.sites.items()},
         callees={name: Callee(*callee) for name, callee in plain.callees.items()},
     )
     return Role(task, service, node, image, Lifecycle(*life), application, SwarmView(*swarm_view))

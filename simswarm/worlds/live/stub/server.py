@@ -174,10 +174,6 @@ class Server:
         if messages.TO not in request.headers:
             return [(call, 0) for call in application.calls]
         name, _, port = request.headers[messages.TO].rpartition(":")
-        # A proxy's own `calls` may list its upstreams; this request is for one of them.
-        upstreams = {call.names[0]: call for call in application.upstreams}
-        own = [(call, 0) for call in application.calls if upstreams.keys().isdisjoint(call.names)]
-        return [
-            *own,
-            (upstreams.get(name, Call((name,))), int(messages.parse_number(port, 0)) or CALL_PORT),
-        ]
+        *own, upstream = application.sites.get(name) or [*application.calls, Call((name,))]
+        upstream_port = int(messages.parse_number(port, 0)) or CALL_PORT
+        return [*((call, 0) for call in own), (upstream, upstream_port)]

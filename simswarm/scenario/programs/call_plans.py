@@ -1,0 +1,55 @@
+"""Turns the inferred calls of a service into those that a simulated server or a live stub makes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from simswarm.scenario.model import applications as model
+from simswarm.scenario.programs.inference import InferenceResult
+from simswarm.scenario.programs.startup_lookups import list_startup_hosts
+from simswarm.worlds.sim.traffic.applications import Call
+
+
+class CallPlan(NamedTuple):
+    """The calls of a service's tasks; the fields are those of the simulated `Application`."""
+
+    calls: tuple[Call, ...]
+    sites: Mapping[str, tuple[Call, ...]]
+    cached_names: tuple[str, ...]
+
+
+def plan_calls(inferred: InferenceResult, name: str) -> CallPlan:
+    """Return the calls that the tasks of the service with this name make."""
+    application = inferred.applications.get(name, model.Application())
+    services = inferred.services
+    service = services.by_name.get(name)
+    is_once = application.resolve is not None and application.resolve.every == "once"
+    startup_hosts = list_startup_hosts(service, services) if service and is_once else []
+
+    def is_cached(host: str) -> bool:
+        """Return False for a host that the proxy looks up later, despite `resolve: once`."""
+        if service is None or service.proxy_config is None or not startup_hosts:
+            return True
+        callees = services.find_by_name_or_alias(host)
+        if any(services.find_by_name_or_alias(other) == callees for other in startup_hosts):
+            return True
+        is_listed = any(host in pool for pool in services.list_upstream_pools(service))
+        return not (is_listed or service.proxy_config.is_complete)
+
+    def convert(call: model.Call, *, is_guard: bool = False) -> Call:
+        uses_dns = is_guard or not any(map(is_cached, call.names))
+        return Call(call.names, call.timeout, call.connections == "kept", call.optional, uses_dns)
+
+    calls = tuple(map(convert, application.calls or ()))
+    sites = {
+        to: (
+            *map(convert, site.own_calls),
+            *(convert(guard, is_guard=True) for guard in site.guards),
+            convert(site.upstream),
+        )
+        for to, site in inferred.sites.get(name, {}).items()
+    }
+    every_call = (*calls, *(call for site in sites.values() for call in site))
+    names = (host for call in every_call if not call.uses_dns for host in call.names)
+    return CallPlan(calls, sites, tuple(dict.fromkeys((*names, *startup_hosts))))

@@ -1,0 +1,118 @@
+"""Lists the routes of a proxy, from labels and from its configuration files.
+
+Each route is a site. Its requests need the proxy, the route's guards and its backend, but no other
+backend. A guard is a service that the proxy asks before it passes a request on, as with Traefik's
+`forwardauth`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.traefik.routers import list_auth_addresses
+from simswarm.scenario.programs.traefik.settings import read_provider
+from simswarm.scenario.proxy_configs.pools import parse_host
+from simswarm.swarm.model.specs import ServiceSpec
+from simswarm.worlds.sim.machine.known_images import find_known_image
+
+_PROXY_NAME = re.compile(
+    r"nginx|caddy|httpd|apache|resty|envoy|varnish|kong|proxy|gateway|ingress|balancer"
+    r"|(^|[^a-z])lb($|[^a-z])"
+)
+_CONFIGURING_COMMAND = re.compile(r"\.conf|\.cfg|caddyfile|\.json|reverse-proxy|nginx\b.* -c ")
+"""Matches a lowercase command that writes a configuration, or selects one."""
+_CADDY_DIRECTIVE = re.compile(r"(caddy(?:_[0-9]+)?)\.(?:.+\.)?(?:[0-9]+_)?([a-z_]+?)(?:_[0-9]+)?")
+"""A label of caddy-docker-proxy, with its block and its last directive. Numbers only sort them."""
+
+
+class Route(NamedTuple):
+    """A site behind a proxy."""
+
+    backend: KnownService
+    host: str
+    """The name by which the proxy calls the backend, such as `tasks.api`."""
+    evidence: str
+
+
+def list_routes(proxy: KnownService, services: Services) -> list[Route]:
+    """Return the routes of a service, one for each backend; none if it isn't a proxy."""
+    routes = {route.backend: route for route in list_labelled_routes(proxy, services)}
+    # A pool of several hosts is no site, but a call of the proxy, which may become `any_of`.
+    hosts = [pool[0] for pool in services.list_upstream_pools(proxy) if len(pool) == 1]
+    # If the proxy uses both names of a service, the one without a virtual IP fails more often.
+    for host in sorted(hosts, key=lambda host: not host.startswith("tasks.")):
+        reachable = services.resolve_from_caller(host, proxy)
+        for backend in reachable or services.find_meant_by_caller(host, proxy)[:1]:
+            evidence = f"the configuration of {proxy.name} names {host}"
+            routes.setdefault(backend, Route(backend, host, evidence))
+    return [routes[service] for service in services if service in routes and service is not proxy]
+
+
+def list_labelled_routes(proxy: KnownService, services: Services) -> Iterator[Route]:
+    """Yield the routes that the labels of other services give to Traefik or Caddy."""
+    for service in services if proxies.detect_proxy_program(proxy) else ():
+        if label := proxies.find_routing_label(proxy, service):
+            yield Route(service, service.name, f"{service.name} has the label {label}")
+
+
+def has_unknown_routes(service: KnownService, services: Services) -> bool:
+    """Return True if a service seems to be a proxy, and may have routes that nothing shows."""
+    container = service.spec.task.container
+    if proxies.detect_proxy_program(service) == "traefik":
+        provider = read_provider(container, service.configs)
+        return provider.swarm == "unknown" or provider.has_other_providers
+    config = service.proxy_config
+    if config is not None and (config.upstreams or not config.is_complete):
+        hosts = (host for pool in services.list_upstream_pools(service) for host in pool)
+        return not (config.is_complete and all(map(services.find_by_name_or_alias, hosts)))
+    if find_known_image(container.image).is_web_server:
+        command = " ".join((*container.command, *container.args)).lower()
+        return config is None and _CONFIGURING_COMMAND.search(command) is not None
+    # Any other image may contain a configuration.
+    names = f"{proxies.image_name(service)} {service.short_name}".lower()
+    return _PROXY_NAME.search(names) is not None
+
+
+def list_guard_hosts(proxy: KnownService, backend: KnownService, services: Services) -> list[str]:
+    """Return the names of the services that a proxy asks before it uses its route to a backend."""
+    if not proxies.find_routing_label(proxy, backend):
+        return []
+    is_traefik = proxies.detect_proxy_program(proxy) == "traefik"
+    list_addresses = list_auth_addresses if is_traefik else _list_caddy_auth_addresses
+    everyone = [service.spec for service in services]
+    hosts = []
+    for spec in backend.versions:
+        for address in list_addresses(spec, everyone):
+            host = services.translate_host(parse_host(address), proxy)
+            # Calls apply to the entire run, so an update adds none to a service created later.
+            if any(
+                spec is backend.spec or guard.created <= backend.created
+                for guard in services.find_by_name_or_alias(host)
+            ):
+                hosts.append(host)
+    return list(dict.fromkeys(hosts))
+
+
+def _list_caddy_auth_addresses(spec: ServiceSpec, everyone: Sequence[ServiceSpec]) -> list[str]:
+    """Return the addresses of `forward_auth` in a service's labels, and in their snippets."""
+    imports = (value for _, directive, value in _list_caddy_labels(spec) if directive == "import")
+    snippets = {f"({value.partition(' ')[0]})" for value in imports}
+    return [
+        address
+        for other in (spec, *everyone)
+        for block, directive, value in _list_caddy_labels(other)
+        if directive == "forward_auth" and (other is spec or block in snippets)
+        for address in value.split()[-1:]  # A matcher may precede it.
+    ]
+
+
+def _list_caddy_labels(spec: ServiceSpec) -> Iterator[tuple[str, str, str]]:
+    """Yield the heading of the block, the directive and the value of each of Caddy's labels."""
+    labels = proxies.get_lowercase_labels(spec)
+    for key, value in labels.items():
+        if found := _CADDY_DIRECTIVE.fullmatch(key):
+            yield labels.get(found[1], ""), found[2], value

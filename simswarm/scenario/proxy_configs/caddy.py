@@ -1,0 +1,62 @@
+"""Finds the upstreams in a Caddyfile, of version 1 or 2.
+
+Source: the documentation of Caddy (`reverse_proxy`, `php_fastcgi`, `import`; `proxy` in version 1).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool
+
+_TOKEN = re.compile(r'\#.*|"(?:\\.|[^"\\])*+"|\S+')
+_PROXY_DIRECTIVES = ("reverse_proxy", "php_fastcgi", "proxy")
+_MEMBER_DIRECTIVES = ("to", "upstream")
+"""The directives that add addresses within the block of one of `_PROXY_DIRECTIVES`."""
+_UNREAD_DIRECTIVES = ("dynamic", "fastcgi", "forward_auth")
+_MATCHER_PREFIXES = ("/", "@", "*")
+
+
+def list_includes(text: str) -> list[str]:
+    """Return the paths or patterns of the files that a Caddyfile imports."""
+    imported = (words[1] for words in _split_lines(text) if words[0] == "import" and words[1:])
+    # Any other name is that of a snippet, whose text is read where it is defined.
+    return [name for name in imported if re.search("[./*]", name)]
+
+
+def find_pools(texts: Sequence[str]) -> Iterator[Pool]:
+    """Yield a pool for each directive in these files that passes requests on."""
+    for text in texts:
+        pools: list[list[str]] = []
+        blocks: list[list[str] | None] = []
+        """For each open block, the addresses of its directive; None if that isn't a proxy's."""
+        for name, *arguments in _split_lines(text):
+            addresses = [
+                word for word in arguments if word != "{" and not word.startswith(_MATCHER_PREFIXES)
+            ]
+            if name in _PROXY_DIRECTIVES:
+                pools.append(addresses)
+            elif name in _MEMBER_DIRECTIVES and blocks and blocks[-1] is not None:
+                blocks[-1] += addresses
+            elif name in _UNREAD_DIRECTIVES or _hides_upstream(name, arguments):
+                yield UNKNOWN_POOL
+            if (name, *arguments)[-1] == "{":
+                blocks.append(addresses if name in _PROXY_DIRECTIVES else None)
+            elif name == "}" and blocks:
+                blocks.pop()
+        yield from (Pool(tuple(addresses)) for addresses in pools)
+
+
+def _hides_upstream(name: str, arguments: Sequence[str]) -> bool:
+    """Return True for a line that a variable replaces, or that has further directives on it."""
+    is_variable = name.startswith("{$") and not arguments
+    return is_variable or any(word in _PROXY_DIRECTIVES[:2] for word in arguments)
+
+
+def _split_lines(text: str) -> Iterator[list[str]]:
+    """Yield the words of each line that has any outside a comment."""
+    for line in text.replace("\r\n", "\n").replace("\\\n", " ").splitlines():
+        tokens = _TOKEN.findall(line)
+        if words := [token.strip('"') for token in tokens if not token.startswith("#")]:
+            yield words

@@ -1,0 +1,23 @@
+"""Defines the result that the readers of all configuration syntaxes share."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+
+class Pool(NamedTuple):
+    """The addresses among which a proxy chooses for a request, as its configuration has them."""
+
+    addresses: tuple[str, ...]
+    is_resolved_once: bool = False
+
+
+UNKNOWN_POOL = Pool(())
+"""Stands for a part of a configuration that may pass requests on, but isn't understood."""
+
+
+def parse_host(address: str) -> str:
+    """Return the lowercase host of an address such as `http://api:8080/v1` or `api:8080`."""
+    authority = re.sub("^[^/]*://", "", address).partition("/")[0]
+    return authority.rpartition("@")[2].partition(":")[0].removesuffix(".").lower()
