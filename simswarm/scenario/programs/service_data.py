@@ -257,6 +257,8 @@ def _choose_image_facts(
         image = replace(image, exclusive=False)
         if _has_variable(container, image.external_key):
             image = replace(image, data=())
+    if image.data_only_with and not re.search(image.data_only_with, _join_command(container)):
+        image = replace(image, data=())
     image = _choose_default_directory(image, container)
     pattern = image.data_unknown_with
     if pattern and any(re.match(pattern, setting) for setting in list_settings(container)):

@@ -60,6 +60,10 @@ class KnownImage(Value, frozen=True, array_like=False, forbid_unknown_fields=Tru
     """A regular expression for the mounted paths from which the server reads a configuration that
     can move its data, even if its command names no file.
     """
+    data_only_with: str | None = None
+    """A regular expression for the flags that turn on the program's storage. Without them, `data`
+    doesn't apply.
+    """
     data_unknown_with: str | None = None
     """A regular expression for the variables (`NAME=value`) and mounted paths with which the data
     may be anywhere, so that `data` doesn't apply.
