@@ -42,6 +42,8 @@ _REPLICATION_SETTING = re.compile(
     r"\w*REPLICATION_MODE=(slave|replica)|CASSANDRA_SEEDS=.|discovery\.(seed_|zen\.ping\.)\S+=."
 )
 """The variables with which a server copies the data of others, without being a voter."""
+_STANDALONE_COMMAND = "start-single-node"
+"""The command with which CockroachDB never joins a cluster."""
 
 
 def find_quorums(scenario: Scenario, services: Services) -> dict[str, tuple[str, ...]]:
@@ -77,7 +79,7 @@ def has_replicating_tasks(service: KnownService, services: Services, tasks: int)
     container = service.spec.task.container
     if _identify_cluster(service) or any(map(_REPLICATION_SETTING.match, container.env)):
         return True
-    if tasks >= _MIN_MEMBERS and find_known_image(container.image).has_quorum:
+    if tasks >= _MIN_MEMBERS and _runs_quorum_program(service):
         return True
     # A server that looks up all tasks of its own service does so to find its peers.
     return any(
@@ -118,8 +120,15 @@ def _infer_members(
     if (cluster := clusters[service.name]) is not None:
         return [other for other in services if clusters[other.name] == cluster]
     peers = _find_numbered_peers(service, services)
-    has_quorum_image = find_known_image(service.spec.task.container.image).has_quorum
-    return peers if has_quorum_image or _refers_to_all(service, peers, services) else []
+    is_member = _runs_quorum_program(service) or _refers_to_all(service, peers, services)
+    return peers if is_member else []
+
+
+def _runs_quorum_program(service: KnownService) -> bool:
+    """Return True if a service's program forms a quorum, and isn't told to run alone."""
+    container = service.spec.task.container
+    runs_alone = _STANDALONE_COMMAND in " ".join((*container.command, *container.args))
+    return find_known_image(container.image).has_quorum and not runs_alone
 
 
 def _find_numbered_peers(service: KnownService, services: Services) -> list[KnownService]:

@@ -137,6 +137,7 @@ def mount(image, target, **keys):
         {**DB, "volumes": [f"/srv/db:{DATA}"], "deploy": GLOBAL},
         mount("mongo:7", "/data/db", environment=["MONGO_HOST=db"]),
         mount("shop/mysql:8", "/var/lib/mysql"),
+        mount("cockroachdb/cockroach:v24.1.0", "/cockroach", command="start-single-node"),
     ],
 )
 def test_tasks_of_a_database_with_local_data_are_separate_databases(tmp_path, service):
