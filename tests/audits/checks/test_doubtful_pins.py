@@ -133,7 +133,7 @@ def test_a_global_database_is_judged_by_the_known_nodes_with_its_label(labeled, 
     db["deploy"] = {"mode": "global", "placement": {"constraints": ["node.labels.db == yes"]}}
     file = write_stack("stack.yml", db=db)
     nodes = {name: {"labels": {"db": "yes"}} for name in labeled}
-    cluster = {"simswarm": 1, "cluster": {"managers": 1, "workers": 2, "nodes": nodes}}
+    cluster = {"simswarm": 1, "cluster": {"managers": 3, "workers": 2, "nodes": nodes}}
     Path("cluster.yaml").write_text(format_scenario_data(cluster))
     report = simswarm.audit(file, on="cluster.yaml" if labeled else None)
     assert report.to_json()["verdict"] == verdict
