@@ -9,11 +9,12 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from simswarm.audits.checks.restarts import may_not_restart
-from simswarm.audits.experiments.kinds import Crash, Experiment, Patch
+from simswarm.audits.experiments.kinds import Crash, Experiment, Patch, Release
 from simswarm.audits.experiments.observation import Observation
 from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.experiments.weakness import INDEFINITE, compute_downtime
 from simswarm.audits.services.sites import RequiredCalls, Site
+from simswarm.scenario.programs.polling import Polling
 from simswarm.swarm.base.time import SECOND
 
 
@@ -102,9 +103,21 @@ class _Tracer:
             yield SiteDowntime(self._seconds[blocker], self._build_cause(blocker))
         # Failed requests already include the wait for a poll, so it is added only to the gap.
         gap = self._effects[name].down
-        if gap and site.poll_interval and self._seconds[name] < INDEFINITE:
+        intervals = [poll.interval for poll in site.polls if self._waits_for_timer(name, poll)]
+        if gap and intervals and self._seconds[name] < INDEFINITE:
             cause = self._build_cause(name)._replace(includes_poll=True)
-            yield SiteDowntime(gap + site.poll_interval / SECOND, cause)
+            yield SiteDowntime(gap + max(intervals) / SECOND, cause)
+
+    def _waits_for_timer(self, name: str, polling: Polling) -> bool:
+        """Return True if a whole interval can pass until a proxy finds a service's new task."""
+        if polling.event_source is None:
+            return True
+        if isinstance(self._experiment, Release):
+            return False  # The update's events set the times of the polls, so no run is luckier.
+        profile = self._profiles[name]
+        is_local = profile.nodes == self._profiles[polling.event_source].nodes
+        # A container's start prompts a poll, but its first successful health check doesn't.
+        return profile.has_health_check or not is_local or len(profile.nodes) > 1
 
     def _find_blockers(self, name: str, calls: RequiredCalls) -> dict[str, None]:
         """Return the services during whose downtime the requests to a service fail."""

@@ -24,6 +24,8 @@ _ANALYZED = re.compile(
     r"(?i:TRAEFIK_\w+_(EXPOSEDBYDEFAULT=false|REFRESHSECONDS=[0-9]{1,6}s?))"
     r"|(?i:TRAEFIK_PROVIDERS_(SWARM|DOCKER)"
     r"((_SWARMMODE|_EXPOSEDBYDEFAULT)?=(true|false)|_(NETWORK|CONSTRAINTS)=.*|_ENDPOINT=[^@]*))"
+    r"|CADDY_DOCKER_(MODE=(server|controller)|POLLING_INTERVAL=([0-9.]{1,6}(ms|s|m|h)){1,3})"
+    r"|CADDY_DOCKER_PROXY_SERVICE_TASKS=(?i:true|yes|1)"
     r"|(KAFKA_LOG_DIR|N8N_USER_FOLDER)=/.*|\w*REPLICATION_MODE=(slave|replica)"
 )
 """Environment variables of well-known images that are never secret, and are not redacted."""

@@ -30,6 +30,7 @@ TRAEFIK = {
     "ports": ["80:80"],
     "volumes": ["/var/run/docker.sock:/var/run/docker.sock:ro"],
 }
+CADDY = TRAEFIK | {"image": "lucaslorentz/caddy-docker-proxy:2.10", "command": []}
 VIRTUAL_IP = "traefik.swarm.lbswarm=true"
 W1 = Crash(("w1",))
 UNAFFECTED = Effect(
@@ -166,6 +167,29 @@ def test_a_poll_is_added_only_if_the_proxy_has_to_find_a_new_task(tmp_path):
         "db": "47 s",
     }
     assert describe_cell(report, "polled", "deploy") == "23 s (with a poll)"
+
+
+def test_caddy_adds_a_poll_unless_an_event_shows_it_the_new_task(tmp_path):
+    def build_site(node, target="{{upstreams 80}}"):
+        site = pin(APP, node)
+        site["deploy"]["labels"] = {"caddy": "a.example", "caddy.reverse_proxy": target}
+        return site
+
+    sites = {
+        "remote": build_site("w1"),
+        "named": build_site("w1", "named:80"),
+        "local": build_site("m1"),
+        "checked": build_site("m1") | {"healthcheck": HEALTH},
+    }
+    downtimes = {Patch(): dict.fromkeys(sites, 68), Release("remote", "good"): {"remote": 8}}
+    report = tabulate(tmp_path, {"proxy": pin(CADDY, "m1"), **sites}, downtimes)
+    assert [describe_cell(report, name, "maintenance") for name in sites] == [
+        "98 s (with a poll)",
+        "68 s",
+        "68 s",
+        "98 s (with a poll)",
+    ]
+    assert describe_cell(report, "remote", "deploy") == "8 s"
 
 
 def test_any_proxy_that_is_declared_to_poll_adds_its_interval(tmp_path):

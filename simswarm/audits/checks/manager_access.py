@@ -15,6 +15,7 @@ from simswarm.audits.experiments.weakness import CONSTRAINTS_KEY, Weakness
 from simswarm.audits.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import count_required_nodes
 from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.caddy import is_server_only
 from simswarm.scenario.programs.inference import find_service_references
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.scenario.programs.traefik.backends import select_traefik_labels
@@ -58,7 +59,7 @@ def _asks_for_swarm_objects(setup: Setup, service: KnownService, services: Servi
         if provider.swarm == "unknown":  # Only the Swarm provider reads the labels of services.
             return any(select_traefik_labels(other.spec.labels) for other in services)
         return provider.swarm == "enabled"
-    if "CADDY_DOCKER_MODE=server" in container.env or _is_agent(service):
+    if is_server_only(container) or _is_agent(service):
         return False
     facts = setup.profiles[service.name].storage.data.image
     command = " ".join((*container.command, *container.args))

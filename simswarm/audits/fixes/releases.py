@@ -22,6 +22,7 @@ from simswarm.audits.fixes.safety import (
 )
 from simswarm.audits.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import host_ports
+from simswarm.scenario.programs.proxies import detect_proxy_program
 from simswarm.scenario.programs.traefik.settings import read_provider
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.model.specs import FailureAction, UpdateConfig
@@ -154,9 +155,11 @@ def _build_update_settings(
 
 
 def _get_virtual_ip_label(setup: Setup, profile: Profile) -> str:
-    """Return the label that makes Traefik use the service's virtual IP, or "" if it is unsafe."""
+    """Return the label that makes Traefik use the service's virtual IP, or "" if none is safe."""
     assert profile.route is not None, "a polled service has a route"
     proxy = setup.services.by_name[profile.route.path[0]]
+    if detect_proxy_program(proxy) != "traefik":
+        return ""
     provider = read_provider(proxy.spec.task.container, proxy.configs)
     label = profile.safety.choose_virtual_ip_label(provider)
     return label if isinstance(label, str) else ""

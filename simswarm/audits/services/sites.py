@@ -10,9 +10,9 @@ from simswarm.scenario.entry_points import list_entry_flows
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
+from simswarm.scenario.programs.polling import Polling
 from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.programs.traefik.backends import Discovered
-from simswarm.swarm.base.time import Duration
 
 RequiredCalls: TypeAlias = Mapping[str, tuple[tuple[str, ...], ...]]
 """The required calls of each service. A call lists the services of which one has to respond."""
@@ -27,8 +27,8 @@ class Site:
     entries: tuple[str, ...]
     """The service itself, followed by those that a proxy asks first, as with `forwardauth`."""
     calls: RequiredCalls
-    poll_interval: Duration
-    """The longest time that a proxy needs to find a new task of the service; 0 if none polls."""
+    polls: tuple[Polling, ...]
+    """The settings of the proxies that find a new task of the service only with a poll."""
 
     def list_required_services(self) -> list[str]:
         """Return the services on the routes that have no alternative, including the site's own."""
@@ -91,8 +91,8 @@ def _build_site(
 ) -> Site:
     proxies = tuple(dict.fromkeys(flow.through for flow in flows if flow.through is not None))
     entries = (name, *(entry for flow in flows for entry in _list_other_entries(inferred, flow)))
-    intervals = (_find_poll_interval(inferred, proxy, name) for proxy in proxies)
-    return Site(proxies, tuple(dict.fromkeys(entries)), calls, max(intervals, default=0))
+    polls = tuple(filter(None, (_find_polling(inferred, proxy, name) for proxy in proxies)))
+    return Site(proxies, tuple(dict.fromkeys(entries)), calls, polls)
 
 
 def _list_other_entries(inferred: InferenceResult, flow: Flow) -> Iterator[str]:
@@ -108,12 +108,12 @@ def _list_other_entries(inferred: InferenceResult, flow: Flow) -> Iterator[str]:
             yield name
 
 
-def _find_poll_interval(inferred: InferenceResult, proxy: str, backend: str) -> Duration:
-    """Return the interval at which a proxy polls for a backend's tasks, or 0 if it doesn't."""
+def _find_polling(inferred: InferenceResult, proxy: str, backend: str) -> Polling | None:
+    """Return the settings with which a proxy polls for a backend's tasks; None if it doesn't."""
     poller = inferred.find_poller(proxy)
     if poller is None:
-        return 0
+        return None
     polling = poller.configure(poller.service.spec)
     treatment = polling.classify(inferred.services.by_name[backend].spec)
     is_polled = isinstance(treatment, Discovered) and not treatment.uses_virtual_ip
-    return polling.interval if is_polled else 0
+    return polling if is_polled else None

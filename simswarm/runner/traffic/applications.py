@@ -136,6 +136,7 @@ class ServiceDirectory:
             view=self._view,
             services=self._inferred.services,
             polling=polling,
+            proxy=service,
             node=node,
             networks=networks,
             find_services=partial(self._find_services, networks),

@@ -122,7 +122,7 @@ class Application(FrozenModel):
     capacity: Positive | None = None
     """The number of requests that a task handles concurrently; others queue. Default: no limit."""
     resolve: Resolve | None = None
-    """The service discovery mode. Default: inferred for Traefik, otherwise `always`."""
+    """The service discovery mode. Default: inferred for known proxies, otherwise `always`."""
     retries: Retries | None = None
     """The number of retries after a failed call, as long as time remains; default: 0."""
     state: State | None = None

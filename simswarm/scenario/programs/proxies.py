@@ -16,7 +16,7 @@ from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.known_images import find_known_image
 
-_CADDY_LABEL = re.compile(r"caddy(_[0-9]+)?(\.|$)")
+CADDY_LABEL = re.compile(r"caddy(_[0-9]+)?(\.|$)")
 _CADDY_DOCKER_ADDRESS = ("DOCKER_HOST", "CADDY_DOCKER_SOCKETS")
 """The variables that give caddy-docker-proxy the address of Docker's API."""
 
@@ -66,7 +66,7 @@ def find_routing_label(proxy: KnownService, service: KnownService) -> str:
                 )
                 keys = [key for key in keys if is_enabled and key.startswith("traefik.")]
             case "caddy":
-                keys = [key for key in keys if _CADDY_LABEL.match(key)]
+                keys = [key for key in keys if CADDY_LABEL.match(key)]
             case _:
                 keys = []
         if keys:

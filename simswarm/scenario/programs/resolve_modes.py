@@ -8,7 +8,12 @@ from typing import NamedTuple
 from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model.applications import Resolve
 from simswarm.scenario.programs import proxies
-from simswarm.scenario.programs.polling import Poller, describe_inferred_polling, is_traefik_polling
+from simswarm.scenario.programs.polling import (
+    build_poller,
+    describe_inferred_polling,
+    is_caddy_polling,
+    is_traefik_polling,
+)
 from simswarm.scenario.programs.services import KnownService, Services
 
 
@@ -28,11 +33,12 @@ def infer_polling(
 ) -> ResolveMode:
     """Return a service's `resolve`, which is to poll if its program does that for the backends."""
     resolve = written
-    if resolve is None and proxies.detect_proxy_program(proxy) == "traefik":
-        poller = Poller(proxy, Resolve(), services.socket_proxies, services.engine)
-        if is_traefik_polling(poller, backends):
+    if resolve is None and (program := proxies.detect_proxy_program(proxy)):
+        poller = build_poller(proxy, Resolve(), services)
+        is_polling = is_traefik_polling if program == "traefik" else is_caddy_polling
+        if is_polling(poller, backends):
             resolve = poller.written
     if resolve is None or not resolve.is_polling:
         return ResolveMode(resolve)
-    poller = Poller(proxy, resolve, services.socket_proxies, services.engine)
+    poller = build_poller(proxy, resolve, services)
     return ResolveMode(resolve, describe_inferred_polling(poller, backends))

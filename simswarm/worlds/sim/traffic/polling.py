@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import TypeAlias, TypeVar
 
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.traffic.applications import (
     Candidates,
@@ -27,6 +27,11 @@ from simswarm.worlds.sim.traffic.routing import Address, Destination, Name
 
 DIAL_TIMEOUT: Duration = 30 * SECOND
 """The time after which a proxy gives up on an unreachable address. Source: Traefik's default."""
+EVENT_DELAY: Duration = 150 * MILLISECOND
+"""The time from one of Docker's events until the poll that it prompts lists the tasks.
+
+caddy-docker-proxy waits for 100 ms. The rest is assumed for the requests that it sends first.
+"""
 
 T = TypeVar("T")
 Probe: TypeAlias = Callable[[Destination, Duration, Callable[[RequestOutcome], None]], None]
@@ -89,8 +94,40 @@ class PolledRoutes:
     """The chosen destination of each backend, by name or selector."""
     failover: dict[str, Failover] = field(default_factory=dict)
     _checkers: dict[str, _HealthChecker] = field(default_factory=dict)
+    _interval: Duration = 0
+    _polls: int = 0
+    """The number of polls so far. Each poll cancels the timer of the one before."""
+    _has_ended: bool = False
+    _stop_watching: Callable[[], None] | None = None
 
-    def poll(self) -> None:
+    def begin(self, interval: Duration) -> None:
+        """Poll now, after each event that the proxy follows, and an interval after any poll."""
+        self._interval = interval
+        self._stop_watching = self._discovery.watch_events(self._on_event)
+        self._poll()
+
+    def end(self) -> None:
+        """Stop polling and probing, because the proxy has exited."""
+        self._has_ended = True
+        self._stop_health_checks()
+        if self._stop_watching is not None:
+            self._stop_watching()
+
+    def _on_event(self) -> None:
+        self._env.call_in(EVENT_DELAY, PolledRoutes._poll, self)
+
+    def _on_timer(self, polls: int) -> None:
+        if polls == self._polls:
+            self._poll()
+
+    def _poll(self) -> None:
+        if self._has_ended:
+            return
+        self._polls += 1
+        self._replace_routes()
+        self._env.call_in(self._interval, self._on_timer, self._polls)
+
+    def _replace_routes(self) -> None:
         """Replace the routes, or keep them if the poll fails."""
         self._failure = self._choose(self._discovery.list_poll_failures())
         if self._failure:
@@ -101,15 +138,14 @@ class PolledRoutes:
             self._destinations[name] = [self._choose(backend) for backend in self._found[name]]
             self.failover[name] = self._discovery.read_failover(name)
         if before != (self._destinations, self.failover):
-            self.stop_health_checks()
+            self._stop_health_checks()
             self._checkers = {
                 name: _HealthChecker(self._env, self._probe, check, self._destinations[name])
                 for name in self._names
                 if (check := self.failover[name].check)
             }
 
-    def stop_health_checks(self) -> None:
-        """Stop probing the backends."""
+    def _stop_health_checks(self) -> None:
         for checker in self._checkers.values():
             checker.is_stopped = True
 
