@@ -28,6 +28,8 @@ class Cause(NamedTuple):
     """False if the service may have run elsewhere, and lost its quorum or one of its `needs`."""
     includes_poll: bool = False
     """True if the downtime lasts until the proxy's next poll has found the new task."""
+    kept_by: str | None = None
+    """The caller that keeps the addresses of the service's old tasks until it is restarted."""
 
 
 class SiteDowntime(NamedTuple):
@@ -92,7 +94,21 @@ class _Tracer:
             for name, effect in observation.services.items()
             if (seconds := compute_downtime(effect))
         }
+        self._keepers = {
+            name: route.path[-2]
+            for name in observation.services
+            if (route := setup.profiles[name].route) is not None
+            if route.kept_host is not None and self._has_only_new_tasks(name)
+        }
+        self._seconds |= dict.fromkeys(self._keepers, INDEFINITE)
         self._blockers: dict[str, dict[str, None]] = {}
+
+    def _has_only_new_tasks(self, name: str) -> bool:
+        """Return True if a service runs again, but with none of the tasks that it began with."""
+        effect = self._effects[name]
+        is_released = isinstance(self._experiment, Release) and effect.update == "completed"
+        is_replaced = is_released or isinstance(self._experiment, Patch) or effect.down > 0
+        return is_replaced and not effect.is_down
 
     def list_downtimes(self, name: str, site: Site) -> Iterator[SiteDowntime]:
         """Yield a downtime for each service that keeps the site `name` from responding."""
@@ -151,6 +167,8 @@ class _Tracer:
         return other in first.quorum or (len(first.nodes) == 1 and first.nodes == second.nodes)
 
     def _build_cause(self, name: str) -> Cause:
+        if name in self._keepers:
+            return Cause(name, kept_by=self._keepers[name])
         profile = self._profiles[name]
         # Otherwise, a service goes down only together with the node of its last task.
         may_be_indirect = bool(profile.quorum or self._effects[name].failed_needs)

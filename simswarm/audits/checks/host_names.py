@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from simswarm.audits.checks.deploy import DeployWeakness
-from simswarm.audits.checks.reachability import list_call_assumptions
+from simswarm.audits.checks.reachability import is_on_external_network, list_call_assumptions
 from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.experiments.transition import Transition
 from simswarm.audits.experiments.weakness import Weakness
 from simswarm.audits.inputs.audit_input import AuditInput
-from simswarm.scenario.host_names import Mention
+from simswarm.scenario.host_names import CONFIGURATION, Mention
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.programs.inference import find_used_hosts
 from simswarm.scenario.programs.reachability import find_required_hosts, find_unknown_hosts
@@ -116,7 +116,36 @@ def check_lost_hosts(
         )
         advice = f"use the new name, or keep {mention.host} as a network alias"
         weaknesses.append(DeployWeakness(caller.name, weakness, advice))
+    for proxy, mention in _find_misspelled_upstreams(old, new, transition):
+        weakness = Weakness(
+            "unreachable",
+            f"{proxy.name} can't reach {mention.host}, so every call fails",
+            f"no service or alias has that name ({mention.evidence})",
+            assumptions=list_call_assumptions(proxy, mention.host, is_declared=False),
+            subjects=(mention.host,),
+        )
+        weaknesses.append(DeployWeakness(proxy.name, weakness, "correct the name"))
     return weaknesses, unchecked
+
+
+def _find_misspelled_upstreams(
+    old: AuditInput, new: AuditInput, transition: Transition
+) -> Iterator[tuple[KnownService, Mention]]:
+    """Yield each host that is new in a proxy's configuration, and that names no service.
+
+    On an external network, it may be a further site from another stack, unless it replaces a site.
+    """
+    old_services, new_services = Services(old.scenario), Services(new.scenario)
+    for proxy, mention in list_unknown_hosts(new):
+        change = transition.changes.get(proxy.name)
+        if mention.place != CONFIGURATION or change is None:
+            continue
+        before = old_services.by_name[change.before.name]
+        old_hosts = {item.host for item in old_services.list_upstream_mentions(before)}
+        new_hosts = {item.host for item in new_services.list_upstream_mentions(proxy)}
+        has_lost_site = any(map(old_services.find_by_name_or_alias, old_hosts - new_hosts))
+        if mention.host not in old_hosts and (has_lost_site or not is_on_external_network(proxy)):
+            yield proxy, mention
 
 
 def describe_new_hosts(old: AuditInput, new: AuditInput, transition: Transition) -> Iterator[str]:

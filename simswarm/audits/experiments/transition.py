@@ -37,6 +37,7 @@ from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.constraints import parse
 from simswarm.swarm.model.image_names import repository
+from simswarm.swarm.model.networks import extract_service_name
 
 
 @dataclass(frozen=True)
@@ -140,11 +141,17 @@ class Transition:
         }
 
     def build_call_scenario(self, caller: str, host: str) -> JsonObject:
-        """Return the deploy as a scenario in which a service calls a name of the old version."""
+        """Return the deploy as a scenario in which a service calls a name that won't resolve."""
         scenario = self.build_scenario()
         events = [event for event in scenario["events"] if "remove" not in event]
         if dropped := self._list_dropped_services():
             events.append({"at": format_duration(self.old.first_event_time), "remove": dropped})
+        if not self.old.services.find_by_name_or_alias(host):
+            # A scenario can only call services. Without tasks, the name still doesn't resolve.
+            name = extract_service_name(host).partition(".")[0]
+            command = f"service create --detach --replicas 0 --name {name} placeholder"
+            events.append({"at": format_duration(self.old.first_event_time), "docker": command})
+            host = name
         applications: JsonObject = {
             name: {"calls": []} for name in (*self.old.profiles, *self.new.profiles)
         }

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Flow
-from simswarm.scenario.model.applications import Application
+from simswarm.scenario.programs.call_plans import list_kept_task_hosts
 from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
-from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.programs.traefik.backends import Discovered
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
@@ -28,6 +28,8 @@ class Route:
     """The `applications` settings that restrict requests to this path."""
     is_idealized: bool = False
     """True if the proxy is assumed to reach the service, although its settings don't ensure it."""
+    kept_host: str | None = None
+    """The name of the destination's tasks, if its caller keeps their addresses from its start."""
 
 
 def has_tool_image(service: KnownService) -> bool:
@@ -60,16 +62,29 @@ def find_routes(inferred: InferenceResult) -> dict[str, Route]:
             for flow, target in starts
             if has_tool_image(target) == are_tools
         ]
+        queue += [
+            route
+            for flow, target in starts
+            if has_tool_image(target) == are_tools
+            for route in _build_guard_routes(flow, target, inferred)
+        ]
         for route in queue:
             for proxy in get_route_proxies(route):
                 routes.setdefault(proxy, Route(route.flow, (proxy,), route.applications))
             if route.path[-1] not in routes:
-                routes[route.path[-1]] = route
-                queue += _extend_route_with_dependencies(route, services, inferred.applications)
+                routes[route.path[-1]] = _note_kept_host(route, inferred)
+                queue += _extend_route_with_dependencies(route, inferred)
     for service in services:
         if service.ports:  # such as those of UDP
             routes.setdefault(service.name, Route(None, (service.name,), {}))
     return routes
+
+
+def _note_kept_host(route: Route, inferred: InferenceResult) -> Route:
+    if len(route.path) < 2:
+        return route
+    caller = inferred.services.by_name[route.path[-2]]
+    return replace(route, kept_host=list_kept_task_hosts(inferred, caller).get(route.path[-1]))
 
 
 def _build_entry_route(flow: Flow, target: KnownService, inferred: InferenceResult) -> Route:
@@ -80,6 +95,21 @@ def _build_entry_route(flow: Flow, target: KnownService, inferred: InferenceResu
     resolve, is_idealized = _choose_resolve_mode(flow.through, target, inferred)
     applications = {flow.through: {"resolve": resolve}}
     return Route(data, (flow.through, target.name), applications, is_idealized)
+
+
+def _build_guard_routes(
+    flow: Flow, target: KnownService, inferred: InferenceResult
+) -> Iterator[Route]:
+    """Yield a route to each service that a proxy asks before it passes a flow's request on."""
+    site = inferred.find_site(flow)
+    if site is None or flow.through is None or not site.guards:
+        return
+    entry = _build_entry_route(flow, target, inferred)
+    proxy = inferred.services.by_name[flow.through]
+    for call in site.guards:
+        settings = {**entry.applications[proxy.name], "calls": list(call.names)}
+        for guard in inferred.services.resolve_from_caller(call.names[0], proxy):
+            yield Route(entry.flow, (proxy.name, guard.name), {proxy.name: settings})
 
 
 def _choose_resolve_mode(
@@ -93,8 +123,11 @@ def _choose_resolve_mode(
     poller = inferred.find_poller(proxy)
     services = inferred.services
     if poller is None:
-        written = inferred.applications.get(proxy, Application()).resolve
-        return ("once" if written and written.every == "once" else "always"), False
+        written = inferred.get_application(proxy).resolve
+        is_once = written is not None and written.every == "once"
+        # With `once`, a proxy that can't reach a service wouldn't even start.
+        can_start = services.by_name[proxy].shares_network(target)
+        return ("once" if is_once and can_start else "always"), False
     polling = poller.configure(poller.service.spec)
     shared = [network for network in target.names if network in poller.service.names]
     networks = polling.list_networks(target, services)
@@ -110,13 +143,11 @@ def _choose_resolve_mode(
     return resolve, is_idealized
 
 
-def _extend_route_with_dependencies(
-    route: Route, services: Services, known: Mapping[str, Application]
-) -> Iterator[Route]:
+def _extend_route_with_dependencies(route: Route, inferred: InferenceResult) -> Iterator[Route]:
     """Yield the route extended by each required dependency of its last service."""
+    services = inferred.services
     caller = services.by_name[route.path[-1]]
-    calls = known.get(caller.name, Application()).calls or ()
-    for call in calls:
+    for call in inferred.get_application(caller.name).calls or ():
         keys = {"calls": [call.model_dump(exclude_none=True, exclude_defaults=True)]}
         for name in () if call.optional else call.names:
             for callee in services.resolve_from_caller(name, caller):

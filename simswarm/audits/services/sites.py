@@ -90,22 +90,20 @@ def _build_site(
     inferred: InferenceResult, name: str, flows: Collection[Flow], calls: RequiredCalls
 ) -> Site:
     proxies = tuple(dict.fromkeys(flow.through for flow in flows if flow.through is not None))
-    entries = (name, *(entry for flow in flows for entry in _list_other_entries(inferred, flow)))
+    entries = (name, *(entry.name for flow in flows for entry in _list_guards(inferred, flow)))
     polls = tuple(filter(None, (_find_polling(inferred, proxy, name) for proxy in proxies)))
     return Site(proxies, tuple(dict.fromkeys(entries)), calls, polls)
 
 
-def _list_other_entries(inferred: InferenceResult, flow: Flow) -> Iterator[str]:
-    """Yield the services on a flow's path that neither its targets nor another such service call.
-
-    The path also has every alternative of a call, so not all of its services are required.
-    """
-    services = inferred.services
-    called = set(inferred.list_needed_services(find_flow_targets(flow, services)))
-    for name in inferred.list_path(flow):
-        if name != flow.through and services.by_name[name] not in called:
-            called.update(inferred.list_needed_services([services.by_name[name]]))
-            yield name
+def _list_guards(inferred: InferenceResult, flow: Flow) -> Iterator[KnownService]:
+    """Yield the services without an alternative that a flow's proxy calls before the backend."""
+    site = inferred.find_site(flow)
+    if site is None or flow.through is None:
+        return
+    proxy = inferred.services.by_name[flow.through]
+    for call in (*site.own_calls, *site.guards):
+        if call.to is not None and not call.optional:
+            yield from inferred.services.resolve_from_caller(call.to, proxy)[:1]
 
 
 def _find_polling(inferred: InferenceResult, proxy: str, backend: str) -> Polling | None:

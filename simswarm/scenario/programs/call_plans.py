@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from simswarm.scenario.model import applications as model
 from simswarm.scenario.programs.inference import InferenceResult
-from simswarm.scenario.programs.startup_lookups import list_startup_hosts
+from simswarm.scenario.programs.services import KnownService
+from simswarm.scenario.programs.startup_lookups import bypasses_virtual_ip, list_startup_hosts
 from simswarm.worlds.sim.traffic.applications import Call
 
 
@@ -21,7 +22,7 @@ class CallPlan(NamedTuple):
 
 def plan_calls(inferred: InferenceResult, name: str) -> CallPlan:
     """Return the calls that the tasks of the service with this name make."""
-    application = inferred.applications.get(name, model.Application())
+    application = inferred.get_application(name)
     services = inferred.services
     service = services.by_name.get(name)
     is_once = application.resolve is not None and application.resolve.every == "once"
@@ -53,3 +54,16 @@ def plan_calls(inferred: InferenceResult, name: str) -> CallPlan:
     every_call = (*calls, *(call for site in sites.values() for call in site))
     names = (host for call in every_call if not call.uses_dns for host in call.names)
     return CallPlan(calls, sites, tuple(dict.fromkeys((*names, *startup_hosts))))
+
+
+def list_kept_task_hosts(inferred: InferenceResult, caller: KnownService) -> dict[str, str]:
+    """Map each service whose tasks' addresses a caller never refreshes to the name that it uses."""
+    resolve = inferred.get_application(caller.name).resolve
+    if resolve is None or resolve.every != "once":
+        return {}
+    return {
+        callee.name: host
+        for host in plan_calls(inferred, caller.name).cached_names
+        for callee in inferred.services.resolve_from_caller(host, caller)
+        if bypasses_virtual_ip(host, [callee])
+    }

@@ -56,13 +56,25 @@ def infer_startup_lookup(
     reason = f"{program} resolves names at startup"
     once = Assumption(key, "once", reason)
     # A virtual IP outlives its tasks, but their own addresses don't.
-    if any(map(_bypasses_virtual_ip, hosts, callees)):
+    if any(map(bypasses_virtual_ip, hosts, callees)):
         return StartupLookup(Resolve(every="once"), assumption=once, advice=once)
     always = Assumption(key, "always", f"but {reason}: then write once")
     return StartupLookup(assumption=always, advice=once if hosts else None)
 
 
-def _bypasses_virtual_ip(host: str, callees: Sequence[KnownService]) -> bool:
+def describe_later_lookups(proxy: KnownService) -> str | None:
+    """Return the change that makes a proxy look names up while it runs; None if none is known."""
+    program = proxy.proxy_config.program if proxy.proxy_config else None
+    match program or proxies.detect_proxy_program(proxy):
+        case "nginx":
+            return "set `resolver 127.0.0.11;` and give `proxy_pass` the host in a variable"
+        case "haproxy":
+            return "give its servers `resolvers` with 127.0.0.11, and `init-addr none`"
+    return None
+
+
+def bypasses_virtual_ip(host: str, callees: Sequence[KnownService]) -> bool:
+    """Return True if a name resolves to the addresses of tasks; `callees` are their services."""
     endpoints = (spec.endpoint for callee in callees for spec in callee.versions)
     return host.startswith("tasks.") or any(
         endpoint is not None and endpoint.mode is EndpointMode.DNSRR for endpoint in endpoints
