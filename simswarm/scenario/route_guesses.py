@@ -6,7 +6,7 @@ A run never guesses: it is undecided until the scenario states these routes.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 
 from simswarm.scenario.entry_points import Backends
 from simswarm.scenario.grammar.targets import Named
@@ -15,6 +15,7 @@ from simswarm.scenario.programs.dead_ends import find_dead_ends
 from simswarm.scenario.programs.inference import CallEvidence, InferenceResult, infer_applications
 
 ROUTE_GUESS = "a guess: the proxy's routes aren't visible"
+GuessedCalls: TypeAlias = Mapping[str, Sequence[CallEvidence]]
 
 
 class GuessedRoutes(NamedTuple):
@@ -26,13 +27,14 @@ class GuessedRoutes(NamedTuple):
 
 
 def guess_routes(
-    scenario: Scenario, list_flows: Callable[[Backends], Sequence[Flow]]
+    scenario: Scenario, list_flows: Callable[[Backends], Sequence[Flow]], calls: GuessedCalls
 ) -> GuessedRoutes:
     """Guess routes until no request ends at a proxy that seems to have further ones.
 
     Args:
         scenario: The scenario.
         list_flows: Returns the flows of clients, given the backends that are guessed so far.
+        calls: The calls that are guessed for other reasons.
     """
     backends: Backends = {}
     if not scenario.traffic:
@@ -43,21 +45,20 @@ def guess_routes(
             else flow
             for flow in list_flows(backends)
         ]
-        backends = _follow_dead_ends(scenario, addressed, backends).backends
-    return _follow_dead_ends(scenario, list_flows(backends), backends)
+        backends = _follow_dead_ends(scenario, addressed, backends, calls).backends
+    return _follow_dead_ends(scenario, list_flows(backends), backends, calls)
 
 
 def _follow_dead_ends(
-    scenario: Scenario, flows: Sequence[Flow], backends: Backends
+    scenario: Scenario, flows: Sequence[Flow], backends: Backends, other_calls: GuessedCalls
 ) -> GuessedRoutes:
     scenario = scenario.model_copy(update={"traffic": tuple(flows)})
     has_flows = {flow.through for flow in flows}
     while True:
-        calls: Mapping[str, Sequence[CallEvidence]] = {
-            proxy: [CallEvidence(name, ROUTE_GUESS) for name in names]
-            for proxy, names in backends.items()
-            if proxy not in has_flows
-        }
+        calls = {name: list(evidence) for name, evidence in other_calls.items()}
+        for proxy, names in backends.items():
+            calls.setdefault(proxy, []).extend(CallEvidence(name, ROUTE_GUESS) for name in names)
+        calls = {name: evidence for name, evidence in calls.items() if name not in has_flows}
         inferred = infer_applications(scenario, calls)
         ends = find_dead_ends(scenario, inferred)
         if ends.keys() <= backends.keys():

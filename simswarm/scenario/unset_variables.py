@@ -1,4 +1,4 @@
-"""Describes the uses of unset variables that were replaced while a stack was loaded."""
+"""Describes the variables without a value in a stack, and the placeholders that replace them."""
 
 from __future__ import annotations
 
@@ -43,3 +43,11 @@ FillVariables = Callable[
     tuple[list[Mapping[str, Any]], list[UnsetVariable]],
 ]
 """Takes a stack's files, variables and name; returns the filled files and the replaced uses."""
+
+
+def describe_empty_variables(names: Sequence[str]) -> str:
+    """Return a warning that names the variables without a value, and says how to set them."""
+    return (
+        f"no value, so empty: {', '.join(names)}; use --env {names[0]}=…, 'env' in the scenario, "
+        f"or a default: ${{{names[0]}:-…}}"
+    )

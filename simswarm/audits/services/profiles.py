@@ -154,7 +154,7 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     """Return the profile of each service, by its name."""
     scenario = audit_input.scenario
     guessed, inferred = guess_routes(
-        scenario, partial(list_client_flows, scenario, Services(scenario))
+        scenario, partial(list_client_flows, scenario, Services(scenario)), calls={}
     )
     services = inferred.services
     routes = find_routes(inferred)

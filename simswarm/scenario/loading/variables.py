@@ -37,6 +37,7 @@ from simswarm.docker.flags import BadValue
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.secret_values import MIN_SECRET_LENGTH, is_password, looks_like_generated_secret
 from simswarm.files.yamltext import Path
+from simswarm.scenario.empty_addresses import Values, find_lacking_host
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.copy import HIDDEN_PREFIX
 from simswarm.scenario.model.environment import Variable, read_variable
@@ -71,6 +72,13 @@ class Environment(NamedTuple):
     """
     included: frozenset[str] = frozenset()
     """The names of the scenario's variables that are part of an env file's values."""
+    empty: tuple[str, ...] = ()
+    """The names that env files refer to, but that have no value there."""
+
+    @property
+    def lacking(self) -> dict[str, str]:
+        """The `unset` of each variable that has one."""
+        return {name: variable.unset for name, variable in self.variables.items() if variable.unset}
 
     @property
     def values(self) -> dict[str, str]:
@@ -95,7 +103,7 @@ class Environment(NamedTuple):
             ):
                 remarks.append(f"{name} is a password, so {needed[name]} gets only its fingerprint")
             else:
-                variables[name] = Variable(variable.value)
+                variables[name] = Variable(variable.value, unset=variable.unset)
                 remarks.append(
                     f"the value of {name} will be in the run's bundle: its name suggests a secret, "
                     f"but {needed[name]} needs it"
@@ -125,14 +133,14 @@ class Environment(NamedTuple):
                 # a fingerprint of six decimal digits from being accepted as a number.
                 root = re.match(r"(\.{0,2}|~)/", variable.value)
                 placeholder = f"{root[0] if root else ''}{HIDDEN_PREFIX}{variable.sha256}"
-                variables[name] = Variable(variable.value, placeholder)
+                variables[name] = Variable(variable.value, placeholder, variable.unset)
                 named.masked[placeholder] = variable.value
         return self._replace(variables=variables)
 
     def redact_secrets(self) -> Environment:
         """Return a copy in which each secret value is replaced by its fingerprint."""
         variables = {
-            name: Variable(variable.sha256 or variable.value, variable.sha256)
+            name: Variable(variable.sha256 or variable.value, variable.sha256, variable.unset)
             for name, variable in self.variables.items()
         }
         return self._replace(variables=variables)
@@ -228,13 +236,15 @@ def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -
     option = next((value for value in own.values() if isinstance(value, FileValue)), FileValue(()))
     later = [(("env", line.name), line) for line in option.lines]
     # The scenario's files and those of `--env-file` may each refer to the other's variables.
-    preview = replace(reader, problems=[], included=set()).expand(later, written)
+    preview = replace(reader, problems=[], included=set(), empty=[]).expand(later, written)
     variables = reader.expand(lines, preview | written) | written
     expanded = reader.expand(later, variables)
     variables |= {name: expanded[name] for name in own if isinstance(own[name], FileValue)}
     from_files = frozenset(variables.keys() - own.keys())
     included = frozenset(reader.included)
-    return Environment(variables, problems, bool(names), from_files, included=included)
+    return Environment(
+        variables, problems, bool(names), from_files, included=included, empty=tuple(reader.empty)
+    )
 
 
 @dataclass(slots=True)
@@ -248,6 +258,8 @@ class _VariableReader:
     problems: list[Problem]
     included: set[str] = field(default_factory=set)
     """The names that env files refer to without having set them."""
+    empty: list[str] = field(default_factory=list)
+    """Those of these names that had no value."""
 
     def read(self, name: str, value: object, *, includes_secret: bool = False) -> Variable:
         if isinstance(value, str) and value in self.public:
@@ -255,7 +267,7 @@ class _VariableReader:
         variable = read_variable(name, value, keep_secrets=True)
         is_suspect = self.named.is_untrusted and looks_like_generated_secret(name, variable.value)
         if (is_suspect or includes_secret) and not variable.sha256:
-            return Variable(variable.value, redact(name, variable.value.encode()))
+            return Variable(variable.value, redact(name, variable.value.encode()), variable.unset)
         return variable
 
     def expand(
@@ -274,16 +286,23 @@ class _VariableReader:
                 message = f"the references expand to more than {MAX_EXPANSION:,} characters"
                 self.problems.append(self.report("E110", f"{name}: {message}", path))
                 values = {}
-            for unset in list_unset_variables(template, values):
+            empty = list_unset_variables(template, values)
+            self.empty += empty
+            for unset in empty:
                 message = f"the variable '{unset}' is empty in the value of {name}"
                 self.problems.append(self.report("W212", message, path))
+            lacking = {used: known[used].unset for used in values if known[used].unset}
+            cause = next(iter((*empty, *lacking.values())), None)
             try:
                 value = interpolate({name: template}, values)[name]
+                if value and cause:
+                    cause = find_lacking_host(name, template, Values(values, lacking))
             except StackRefusal as refusal:  # `${NAME:?}`; Docker's message has no value.
                 self.problems.append(self.report("E160", refusal.message, path))
                 value = ""
             includes_secret = any(known[used].sha256 for used in values)
-            variables[name] = self.read(name, value, includes_secret=includes_secret)
+            variable = self.read(name, value, includes_secret=includes_secret)
+            variables[name] = Variable(variable.value, variable.sha256, cause or "")
         return variables
 
 

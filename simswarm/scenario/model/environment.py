@@ -16,7 +16,7 @@ from typing import Annotated
 from simswarm.files.secret_values import is_secret
 from simswarm.scenario.grammar.forms import CustomSyntax, describe_value, get_source_text, invalid
 from simswarm.scenario.redaction import redact
-from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.values import Value, replace
 
 
 class Variable(Value, frozen=True):
@@ -25,6 +25,8 @@ class Variable(Value, frozen=True):
     value: str
     sha256: str = ""
     """The hashes that replace a secret value, and the host names in it, in a locked scenario."""
+    unset: str = ""
+    """The variable without a value for lack of which an env file left this one without a host."""
 
     @property
     def is_hidden(self) -> bool:
@@ -37,12 +39,15 @@ def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Va
 
     Args:
         name: The variable's name, used to detect secrets.
-        value: A string, number or boolean, or `{sha256: …}` in locked scenarios.
+        value: A string, number or boolean. Locked scenarios also have `{sha256: …}`, and
+            `{value: …, unset: …}`.
         keep_secrets: If True, keep the values of secrets, for a live run.
     """
     match value:
         case Variable():
             return value
+        case {"value": inner, "unset": str(unset), **others} if not others:
+            return replace(read_variable(name, inner, keep_secrets=keep_secrets), unset=unset)
         case {"sha256": digest, **others} if not others:
             return Variable(get_source_text(digest), get_source_text(digest))
         case bool():
@@ -60,7 +65,8 @@ def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Va
 
 
 def _serialize_variable(value: Variable) -> object:
-    return {"sha256": value.sha256} if value.sha256 else value.value
+    written = {"sha256": value.sha256} if value.sha256 else value.value
+    return {"value": written, "unset": value.unset} if value.unset else written
 
 
 VariableField = Annotated[

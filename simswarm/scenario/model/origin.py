@@ -44,6 +44,8 @@ class Origin:
     """The secrets of the stacks and events by fingerprint, with which a session answers clients."""
     included_variables: frozenset[str] = field(default=frozenset(), compare=False)
     """The variables that are part of an env file's values, which a locked scenario has expanded."""
+    empty_variables: tuple[str, ...] = field(default=(), compare=False)
+    """The variables that stacks and env files refer to, and that have no value or default."""
     assumes: bool = field(default=False, compare=False)
     """True if the scenario has no `cluster` section, so that cluster settings are inferred."""
     is_changed: bool = field(default=False, compare=False)

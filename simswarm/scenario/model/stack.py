@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Annotated, Any, NamedTuple
 
 from simswarm.docker.compose.model import Config
+from simswarm.scenario.empty_addresses import EmptyAddress
 from simswarm.scenario.grammar.forms import CustomSyntax, JsonSchema, invalid
 from simswarm.scenario.secrets_configs import SecretOrConfigData
 from simswarm.scenario.upstreams import ProxyConfig
@@ -35,6 +36,8 @@ class Stack(NamedTuple):
     """For a named stack, the parsed content before its objects got the prefix."""
     proxy_configs: Mapping[str, ProxyConfig] = {}
     """The configuration of each of the `services` that is given one of a proxy."""
+    empty_addresses: Mapping[str, tuple[EmptyAddress, ...]] = {}
+    """The addresses of each of the `services` that lack a host because a variable has no value."""
 
     def get_deploy_arguments(self, name: str | None = None) -> tuple[Config, str | None]:
         """Return the file and the name for `docker stack deploy`; a named stack ignores `name`."""

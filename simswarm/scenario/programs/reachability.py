@@ -9,7 +9,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from simswarm.scenario.host_names import CONFIGURATION, Mention, normalize_key
+from simswarm.scenario.host_names import (
+    CONFIGURATION,
+    Mention,
+    is_address_key,
+    is_needless_key,
+    normalize_key,
+)
 from simswarm.scenario.programs.inference import (
     find_hosts,
     find_service_references,
@@ -20,22 +26,7 @@ from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.networks import extract_service_name
 from simswarm.worlds.sim.machine.known_images import find_known_image
 
-_ADDRESS_KEY = re.compile(
-    r"._HOST|HOSTS|.HOST(NAME)?$|ADDR|UR[LI]|ENDPOINT|UPSTREAM|DSN|CONNECTION_?STRING"
-    r"|(?<!WEB_)(?<!APP_)(?<!HTTP_)SERVERS?$"
-)
-"""Variables in which a bare word is a host. In `CACHE_BACKEND=redis` it is a kind of program."""
 _ADDRESS_FLAG = r"(^|\s)(-h|-z\w*|-\S*(host|addr|server|url)[\w-]*)[ =]"
-_BROWSER_KEY = re.compile(
-    r"^(VITE|REACT_APP|VUE_APP|NG_APP|GATSBY)_|^(APP|NEXTAUTH)_URL$|ROOT_URL|SERVER_NAME"
-    r"|(^|_)(BROWSER|EXTERNAL|FRONTEND|(WEB)?SITE|REDIRECT|CALLBACK|LINK|ISSUER|AUDIENCE)(_|$)"
-)
-"""Variables with an address that the container only passes on to its clients."""
-_OPTIONAL_KEY = re.compile(
-    r"(^|_)(OPTIONAL|FALLBACK|OTEL|OTLP|JAEGER|ZIPKIN|TRAC(E|ES|ING)|TELEMETRY|APM|DD|SENTRY"
-    r"|STATSD|METRICS|LOG(S|GING|STASH)?|SYSLOG|LOKI|FLUENTD?|E?MAIL(ER)?|SMTP)(_|$)"
-)
-"""Variables with the address of a service without which a program still serves requests."""
 _NO_SERVICE_NAME = re.compile(r"localhost|true|false|yes|no|on|off|none|null|auto|[0-9]+", re.I)
 """Values of variables such as `DB_HOST_CHECK` that only look like the name of a service."""
 
@@ -112,8 +103,8 @@ def _is_required_address(caller: KnownService, mention: Mention, services: Servi
         is_address = re.search(_ADDRESS_FLAG + re.escape(mention.host), command) is not None
     else:
         keys = [normalize_key(mention.place)]
-        is_address = _ADDRESS_KEY.search(keys[0]) is not None
-    if any(_BROWSER_KEY.search(key) or _OPTIONAL_KEY.search(key) for key in keys):
+        is_address = is_address_key(keys[0])
+    if any(map(is_needless_key, keys)):
         return False
     return is_address or not is_bare_word
 
