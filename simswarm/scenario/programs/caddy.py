@@ -1,6 +1,7 @@
 """Reads the settings with which caddy-docker-proxy finds the tasks of its backends.
 
-Source: caddy-docker-proxy 2.9 to 2.13 (cmd.go, loader.go, generator/services.go).
+Source: caddy-docker-proxy 2.9 to 2.13 (cmd.go, loader.go, generator/generator.go and
+services.go).
 """
 
 from __future__ import annotations
@@ -38,6 +39,16 @@ def has_upstreams(spec: ServiceSpec) -> bool:
     return any(
         proxies.CADDY_LABEL.match(key) and _UPSTREAMS.search(value) for key, value in spec.labels
     )
+
+
+def is_dropped_by_failed_poll(backend: ServiceSpec, proxy: ServiceSpec) -> bool:
+    """Return True if an instance has a route only while it can list the swarm's services.
+
+    It then loads a configuration without their labels. A server keeps its old one, because its
+    controller finds the servers in the same list.
+    """
+    has_labels = any(proxies.CADDY_LABEL.match(key) for key, _ in backend.labels)
+    return has_labels and not is_server_only(proxy.task.container)
 
 
 def read_caddy_settings(container: ContainerSpec) -> CaddySettings:

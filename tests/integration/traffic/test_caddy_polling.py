@@ -20,6 +20,8 @@ INTERVAL = "CADDY_DOCKER_POLLING_INTERVAL"
 TASKS = "CADDY_DOCKER_PROXY_SERVICE_TASKS"
 EXIT = {"at": "2s", "container": {"target": "web.1", "exit": 1}}
 RATE = 4
+THREE_MANAGERS = {"managers": 3, "workers": 1}
+LOST_QUORUM = [{"at": "2s", "crash": ["m2", "m3"]}]
 
 
 def on(node: str, **deploy: Any) -> dict[str, Any]:
@@ -163,6 +165,40 @@ def test_events_come_from_the_node_of_the_socket(
     )
     assert near <= 1
     assert far > 2 * RATE
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_a_lost_quorum_removes_the_routes_from_labels_until_it_returns(seed: int) -> None:
+    events = [*LOST_QUORUM, {"at": "60s", "restart": ["m2", "m3"]}]
+    services = {"named": web("w1", BY_NAME), "unlabelled": web("w1", {})}
+    data = build(web("w1"), cluster=THREE_MANAGERS, events=events, services=services, until="150s")
+    flow = data["traffic"][0] | {"entry": "m1"}
+    data["traffic"] = [flow, *(flow | {"name": name, "to": name} for name in services)]
+    flows = play(load(data | {"seed": seed})).result["traffic"]
+    polled, named, unlabelled = (flow["failed"] / RATE for flow in flows)
+    assert 25 < polled < 110
+    assert named == pytest.approx(polled, abs=1)
+    assert unlabelled == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(3))
+def test_an_election_removes_no_route(seed: int) -> None:
+    proxy = {"environment": {INTERVAL: "1s"}}
+    cluster = THREE_MANAGERS | {"leader": "m2"}
+    data = build(web("w1"), proxy, cluster=cluster, events=[{"at": "2s", "crash": "leader"}])
+    data["traffic"][0]["entry"] = "m1"
+    assert count_failures(data, seed) == 0
+
+
+@pytest.mark.slow
+def test_a_server_keeps_its_routes_without_a_quorum() -> None:
+    proxy = {"command": "docker-proxy --mode server", "volumes": []}
+    services = {"controller": {"image": IMAGE, "volumes": SOCKET, **on("m1")}}
+    data = build(web("w1"), proxy, cluster=THREE_MANAGERS, events=LOST_QUORUM, services=services)
+    data["traffic"][0]["entry"] = "m1"
+    assert count_failures(data) == 0
 
 
 def test_a_server_has_the_settings_of_its_controller() -> None:

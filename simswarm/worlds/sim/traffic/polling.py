@@ -128,9 +128,12 @@ class PolledRoutes:
         self._env.call_in(self._interval, self._on_timer, self._polls)
 
     def _replace_routes(self) -> None:
-        """Replace the routes, or keep them if the poll fails."""
+        """Replace the routes, or keep those that survive if the poll fails."""
         self._failure = self._choose(self._discovery.list_poll_failures())
         if self._failure:
+            for name in self._list_routes_to_drop():
+                self._found[name] = []
+                self._destinations[name] = []
             return
         before = dict(self._destinations), dict(self.failover)
         for name in self._names:
@@ -144,6 +147,11 @@ class PolledRoutes:
                 for name in self._names
                 if (check := self.failover[name].check)
             }
+
+    def _list_routes_to_drop(self) -> list[str]:
+        """Return the names whose routes a poll would remove if it failed now."""
+        routed = (name for name in self._names if self._destinations.get(name))
+        return list(filter(self._discovery.is_dropped_on_failure, routed))
 
     def _stop_health_checks(self) -> None:
         for checker in self._checkers.values():
@@ -172,7 +180,7 @@ class PolledRoutes:
             if any(checker.unhealthy.values()):
                 return name
         if all(self._discovery.list_poll_failures()):
-            return ""
+            return next(iter(self._list_routes_to_drop()), "")
         list_backends = self._discovery.list_backends
         return next(
             (name for name in self._names if list_backends(name) != self._found.get(name)), ""
