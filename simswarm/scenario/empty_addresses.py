@@ -112,7 +112,7 @@ def _find_in_container(
         if any(is_needless_key(key) or _NO_CALLEE_KEY.search(key) for key in keys):
             continue
         # In `CACHE_BACKEND=${KIND}`, the bare word is more likely a kind of program.
-        if mention.address != mention.host or is_address_key(keys[0]) or mention.place == "command":
+        if is_address_key(keys[0]) or f"{mention.place}={mention.host}" not in container.env:
             found.append(EmptyAddress(mention.place, values.lacking.get(name, name)))
     return tuple(dict.fromkeys(found))
 
