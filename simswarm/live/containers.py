@@ -9,7 +9,6 @@ from __future__ import annotations
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import chain
 from types import NoneType
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -242,7 +241,6 @@ class StubPlanner:
         if poller := self._inferred.find_poller(service.name):
             resolve = poller.configure(service.spec).interval
         steps = range(U32 // SAMPLES // 2, U32, U32 if takes.constant else U32 // SAMPLES)
-        names = [name for call in chain(plan.calls, *plan.sites.values()) for name in call.names]
         return Application(
             takes=[takes.at(step) / SECOND for step in steps],
             needs_timeout=(written.needs_timeout or model.NEEDS_TIMEOUT) / SECOND,
@@ -252,7 +250,7 @@ class StubPlanner:
             calls=list(map(_convert_call, plan.calls)),
             sites=sites,
             cached_names=plan.cached_names,
-            callees=dict(self._resolve_callees([*names, *needs], service, real)),
+            callees=dict(self._resolve_callees([*plan.called_names, *needs], service, real)),
             needs_to_start=[name for name in needs if needs[name] == "exit"],
             needs_for_health=[name for name in needs if needs[name] == "unhealthy"],
             capacity=written.capacity,

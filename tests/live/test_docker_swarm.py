@@ -351,6 +351,26 @@ def test_features_that_docker_does_not_support_are_refused(tmp_path, text, codes
     assert [code for code, *_ in findings] == codes
 
 
+@pytest.mark.parametrize(
+    ("stack", "application", "codes"),
+    [
+        ("app.yml", "{}", ["E402"]),
+        ("app.yml", "{web: {calls: [db]}}", []),
+        ("app.yml", "{web: {calls: [tasks.db.default]}}", ["E402"]),
+        ("app.yml", "{web: {calls: [], needs: {db.default: exit}}}", ["E402"]),
+        ("{shop: app.yml}", "{}", []),
+    ],
+)
+def test_a_host_on_the_network_named_default_is_refused(tmp_path, stack, application, codes):
+    (tmp_path / "app.yml").write_text(
+        "services: {db: {image: db}, web: {image: web, environment: {DB_HOST: db.shop_default}}}"
+    )
+    web = "web" if stack == "app.yml" else "shop_web"
+    text = f"stack: {stack}\napplications: {application}\ntraffic: [{{to: {web}, rate: 1/s}}]"
+    findings = limits.check_docker_swarm_support(scenario_of(tmp_path, text), ())
+    assert [code for code, *_ in findings] == codes
+
+
 # ── a real swarm ─────────────────────────────────────────────────────────────────────────────
 
 

@@ -13,7 +13,7 @@ from simswarm.live.session import run_live
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.support import check_live_support
 from simswarm.live.tables import KnownTasks
-from simswarm.runner.runner import ScenarioRunner
+from simswarm.runner.runner import ScenarioRunner, play
 from simswarm.runner.state.dependencies import find_called_virtual_ip
 from simswarm.runner.state.readiness import describe_stale_tables
 from simswarm.scenario.loading.load import load_scenario, read_scenario
@@ -51,6 +51,44 @@ traffic:
   - {name: named, to: proxy, via: dnsrr, from: web, rate: 4/s, timeout: 2s}
 events: [{at: 2s, crash: w1}]
 expect: [{eventually: "flows.proxied.errors['timed out'] > 0"}]
+"""
+NGINX_SITES = """
+server { server_name shop.example; location / { proxy_pass http://shop.default:8080; } }
+server { server_name blog.example; location / { proxy_pass http://blog:2368; } }
+"""
+WITH_SITES = """
+simswarm: 1
+begin: converged
+until: 7s
+cluster: {managers: 1, workers: 0, raft: {tick: 200ms}}
+stack:
+  services:
+    nginx:
+      image: test/nginx:1
+      ports: ["81:80"]
+      configs: [{source: sites, target: /etc/nginx/conf.d/default.conf}]
+    traefik: {image: test/traefik:3, command: [--providers.swarm], ports: ["80:80"]}
+    blog: {image: test/web:1}
+    shop:
+      image: test/web:1
+      deploy:
+        labels:
+          - traefik.http.services.shop.loadbalancer.server.port=8080
+          - traefik.http.middlewares.sso.forwardauth.address=http://blog:2368/verify
+    admin:
+      image: test/web:1
+      deploy:
+        labels:
+          - traefik.http.services.admin.loadbalancer.server.port=80
+          - traefik.http.routers.admin.middlewares=sso
+  configs: {sites: {file: sites.conf}}
+applications: {traefik: {resolve: {every: 1s, network: default}}}
+traffic:
+  - {name: shop, to: shop, through: nginx, rate: 4/s, timeout: 2s}
+  - {name: blog, to: blog, through: nginx, rate: 4/s, timeout: 2s}
+  - {name: open, to: shop, through: traefik, rate: 4/s, timeout: 2s}
+  - {name: guarded, to: admin, through: traefik, rate: 4/s, timeout: 2s}
+events: [{at: 2s, scale: {blog: 0}}]
 """
 
 
@@ -144,3 +182,18 @@ def test_requests_succeed_from_the_start_until_a_power_loss_silences_them(machin
         answerers = [list(flow["answered_by"]) for flow in run.result["traffic"]]
         assert answerers == [["web"], ["proxy"]]
         assert run.expectations[0].verdict == "pass"
+
+
+@pytest.mark.slow
+@pytest.mark.live
+def test_stubs_follow_the_routes_of_a_simulation(machine, tmp_path):
+    """`blog` is both one of nginx's sites, and the `forwardauth` of one of Traefik's."""
+    (tmp_path / "sites.conf").write_text(NGINX_SITES)
+    (tmp_path / "sites.yaml").write_text(WITH_SITES)
+    scenario = load_scenario(tmp_path / "sites.yaml")
+    live = run_live(scenario, StateFolder("sites", tmp_path), LiveOptions(), print)
+    for run in (play(scenario), live):
+        flows = run.result["traffic"]
+        answerers = [list(flow["answered_by"]) for flow in flows]
+        assert answerers == [["shop"], ["blog"], ["shop"], ["admin"]]
+        assert [flow["name"] for flow in flows if flow["failed"]] == ["blog", "guarded"]

@@ -13,6 +13,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import assert_never
 
+from simswarm.docker.compose.stacks import DEFAULT_NETWORK
 from simswarm.files.yamltext import Path
 from simswarm.live.fault_support import Finding
 from simswarm.runner.expectations.checker import ExpectationChecker
@@ -20,6 +21,8 @@ from simswarm.runner.expectations.checks import RaftStabilityChecker
 from simswarm.scenario.grammar.cel import Condition
 from simswarm.scenario.model import Scenario, actions, expect
 from simswarm.scenario.model.cluster import RaftTuning
+from simswarm.scenario.programs.call_plans import plan_calls
+from simswarm.scenario.programs.inference import infer_applications
 from simswarm.swarm.base.time import Instant
 from simswarm.swarm.model.specs import ServiceSpec
 
@@ -138,6 +141,7 @@ def check_docker_swarm_support(
     """
     yield from _check_events(scenario)
     yield from _check_settings(scenario)
+    yield from _check_called_names(scenario)
     for index, expectation in enumerate(scenario.expect):
         if part := describe_unobservable_state(expectation.check):
             message = f"{NOT_OBSERVABLE}, so an expectation will be undecided: {part}"
@@ -167,6 +171,23 @@ def _check_events(scenario: Scenario) -> Iterator[Finding]:
                     "acts like 'stop'"
                 )
                 yield "W401", (*path, "containers"), message, ""
+
+
+def _check_called_names(scenario: Scenario) -> Iterator[Finding]:
+    """Yield an error for each `NAME.default`, because that network has another name in Docker."""
+    inferred = infer_applications(scenario)
+    for caller in inferred.services.by_name:
+        plan = plan_calls(inferred, caller)
+        needs = inferred.get_application(caller).needs
+        for host in dict.fromkeys((*plan.called_names, *plan.cached_names, *needs)):
+            name, _, network = host.lower().rpartition(".")
+            if network == DEFAULT_NETWORK and inferred.services.find_by_name_or_alias(name):
+                message = (
+                    f"'{caller}' can't resolve '{host}' in Docker's swarm, "
+                    f"which reserves the network name '{DEFAULT_NETWORK}'"
+                )
+                hint = "give the stack a name, as in stack: {NAME: FILE}, or use --swarm simswarm"
+                yield "E402", ("stack",) if scenario.stack else (), message, hint
 
 
 def _check_settings(scenario: Scenario) -> Iterator[Finding]:

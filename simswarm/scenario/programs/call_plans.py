@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import chain
 from typing import NamedTuple
 
 from simswarm.scenario.model import applications as model
@@ -18,6 +19,11 @@ class CallPlan(NamedTuple):
     calls: tuple[Call, ...]
     sites: Mapping[str, tuple[Call, ...]]
     cached_names: tuple[str, ...]
+
+    @property
+    def called_names(self) -> list[str]:
+        """The names in all calls, including those for sites."""
+        return [name for call in chain(self.calls, *self.sites.values()) for name in call.names]
 
 
 def plan_calls(inferred: InferenceResult, name: str) -> CallPlan:

@@ -257,6 +257,58 @@ def test_a_proxy_that_polls_follows_a_selector_only_at_its_polls(start):
     assert slow.get(to="live:80").getheader("X-Simswarm-Upstream") == "blue"
 
 
+def test_a_request_to_a_site_needs_only_the_backend_of_that_site(start, closed_port):
+    callees = {HERE: start("shop").listening().callee, ALSO_HERE: Callee("blog", closed_port)}
+    sites = {"shop": [Call([HERE])], "blog": [Call([ALSO_HERE])]}
+    every_call = [*sites["shop"], *sites["blog"]]
+    proxy = start("proxy", calls=every_call, sites=sites, callees=callees).listening()
+    refused = ["proxy", "blog", "connection refused", "", "blog"]
+    assert proxy.get(to="shop:80").getheader("X-Simswarm-Upstream") == "shop"
+    assert proxy.cause(to="blog:80") == refused
+    assert proxy.cause() == refused
+
+
+def test_a_proxy_that_polls_finds_a_guard_by_its_name_and_needs_its_answer(start, backend):
+    admin = start("admin").listening()
+    proxy = start(
+        "proxy",
+        outlook=SwarmView(tasks={"admin": [("admin", HERE)]}),
+        resolve=3600,
+        sites={"admin": [Call([HERE], uses_dns=True), Call(["admin"])]},
+        cached_names=["admin"],
+        callees={"admin": admin.callee, HERE: Callee("login", backend.getsockname()[1])},
+    ).listening()
+    request = proxy.send(to="admin:80")
+    answer(backend.accept()[0])
+    assert request.getresponse().getheader("X-Simswarm-Upstream") == "admin"
+    assert proxy.cause(to="admin:80", timeout="0.2")[:3] == ["proxy", "login", "timed out"]
+
+
+@pytest.mark.parametrize(("uses_dns", "upstream"), [(False, "old"), (True, "new")])
+def test_a_stub_that_resolves_once_keeps_only_its_cached_names(start, uses_dns, upstream):
+    callees = {HERE: start("old").listening().callee, ALSO_HERE: start("new").listening().callee}
+    proxy = start(
+        "proxy",
+        outlook=SwarmView({"live": [HERE]}),
+        resolve="once",
+        sites={"live": [Call(["live"], uses_dns=uses_dns)]},
+        cached_names=[] if uses_dns else ["live"],
+        callees=callees,
+    ).listening()
+    proxy.tell(("outlook", SwarmView({"live": [ALSO_HERE]})))
+    proxy.tell(("unhealthy", None))  # Its effect shows that the command before it has arrived.
+    wait_for(lambda: not proxy.is_healthy())
+    assert proxy.get(to="live:80").getheader("X-Simswarm-Upstream") == upstream
+
+
+def test_a_stub_that_resolves_once_exits_if_a_name_that_it_never_calls_is_unknown(start):
+    outlook = SwarmView({"blog": []})
+    proxy = start("proxy", outlook=outlook, resolve="once", cached_names=[HERE, "blog"])
+    assert proxy.process.wait(PATIENCE) == 1
+    fields = {"name": "blog", "effect": "exit", "error": "unknown host"}
+    assert proxy.record() == ["application.needs", fields]
+
+
 @pytest.mark.parametrize("effect", ["exit", "unhealthy"])
 def test_the_stub_requires_its_dependencies_to_respond(start, closed_port, effect):
     needs = {"needs_to_start" if effect == "exit" else "needs_for_health": [HERE]}
