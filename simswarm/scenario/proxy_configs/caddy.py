@@ -10,7 +10,13 @@ from collections.abc import Iterator, Sequence
 
 from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool
 
-_TOKEN = re.compile(r'\#.*|"(?:\\.|[^"\\])*+"|\S+')
+_TOKEN = re.compile(
+    r"""\#[^\n]* | \\\r?\n | \n | "(?:\\.|[^"\\])*+"? | `[^`]*`?
+    | <<([\w-]+)\r?\n .*? (?:^[ \t]*\1|\Z)  # a heredoc
+    | \S+""",
+    re.VERBOSE | re.DOTALL | re.MULTILINE,
+)
+_NETWORK_PREFIX = re.compile(r"^tcp[46]?/")
 _PROXY_DIRECTIVES = ("reverse_proxy", "php_fastcgi", "proxy")
 _MEMBER_DIRECTIVES = ("to", "upstream")
 """The directives that add addresses within the block of one of `_PROXY_DIRECTIVES`."""
@@ -19,10 +25,14 @@ _MATCHER_PREFIXES = ("/", "@", "*")
 
 
 def list_includes(text: str) -> list[str]:
-    """Return the paths or patterns of the files that a Caddyfile imports."""
-    imported = (words[1] for words in _split_lines(text) if words[0] == "import" and words[1:])
-    # Any other name is that of a snippet, whose text is read where it is defined.
-    return [name for name in imported if re.search("[./*]", name)]
+    """Return the paths or patterns of the files that a Caddyfile imports, and the snippets."""
+    return [words[1] for words in _split_lines(text) if words[0] == "import" and words[1:]]
+
+
+def list_snippets(text: str) -> list[str]:
+    """Return the names of the snippets that a Caddyfile defines."""
+    headings = (words[0] for words in _split_lines(text))
+    return [word[1:-1] for word in headings if word.startswith("(") and word.endswith(")")]
 
 
 def find_pools(texts: Sequence[str]) -> Iterator[Pool]:
@@ -33,7 +43,9 @@ def find_pools(texts: Sequence[str]) -> Iterator[Pool]:
         """For each open block, the addresses of its directive; None if that isn't a proxy's."""
         for name, *arguments in _split_lines(text):
             addresses = [
-                word for word in arguments if word != "{" and not word.startswith(_MATCHER_PREFIXES)
+                _NETWORK_PREFIX.sub("", word)
+                for word in arguments
+                if word != "{" and not word.startswith(_MATCHER_PREFIXES)
             ]
             if name in _PROXY_DIRECTIVES:
                 pools.append(addresses)
@@ -55,8 +67,15 @@ def _hides_upstream(name: str, arguments: Sequence[str]) -> bool:
 
 
 def _split_lines(text: str) -> Iterator[list[str]]:
-    """Yield the words of each line that has any outside a comment."""
-    for line in text.replace("\r\n", "\n").replace("\\\n", " ").splitlines():
-        tokens = _TOKEN.findall(line)
-        if words := [token.strip('"') for token in tokens if not token.startswith("#")]:
-            yield words
+    """Yield the words of each line that has any outside a comment. A word may span lines."""
+    words: list[str] = []
+    for found in _TOKEN.finditer(text):
+        token = found[0]
+        if token == "\n":
+            if words:
+                yield words
+            words = []
+        elif not token.startswith("#") and token.rstrip() != "\\":
+            words.append(token.strip('"`'))
+    if words:
+        yield words

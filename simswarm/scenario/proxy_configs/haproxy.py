@@ -26,16 +26,24 @@ def find_pools(texts: Sequence[str]) -> Iterator[Pool]:
     sections = [section for text in texts for section in _split_sections(text)]
     if not sections:
         yield UNKNOWN_POOL
-    defaults = [line for lines in sections if lines[0][0] == "defaults" for line in lines]
-    for lines in (lines for lines in sections if lines[0][0] in _PROXY_SECTIONS):
+    has_default_resolvers = False
+    for lines in sections:
+        if lines[0][0] == "defaults":
+            has_default_resolvers = _sets_default_resolvers(lines)
         servers = [line for line in lines if line[0] in _ADDRESS_POSITIONS]
         servers = [line for line in servers if "disabled" not in line[2:]]
-        common = [line for line in (*defaults, *lines) if line[0] == "default-server"]
-        # Without these options, HAProxy looks each name up at startup, and exits if that fails.
-        options = {word for line in (*common, *servers) for word in line}
-        is_static = options.isdisjoint(("resolvers", "init-addr"))
-        if servers:
+        if servers and lines[0][0] in _PROXY_SECTIONS:
+            # Without `resolvers`, HAProxy looks a server's name up only at startup.
+            is_static = not (
+                has_default_resolvers
+                or _sets_default_resolvers(lines)
+                or all("resolvers" in line for line in servers)
+            )
             yield Pool(tuple(map(_get_address, servers)), is_static)
+
+
+def _sets_default_resolvers(section: Sequence[Sequence[str]]) -> bool:
+    return any(line[0] == "default-server" and "resolvers" in line for line in section)
 
 
 def _get_address(line: Sequence[str]) -> str:
@@ -46,7 +54,7 @@ def _get_address(line: Sequence[str]) -> str:
 def _split_sections(text: str) -> list[list[list[str]]]:
     """Return the lines of each section as lists of words, beginning with the section's heading."""
     sections: list[list[list[str]]] = []
-    for line in text.splitlines():
+    for line in text.split("\n"):
         words = [word.strip("\"'") for word in line.partition("#")[0].split()]
         if words and words[0] in (*_PROXY_SECTIONS, *_OTHER_SECTIONS):
             sections.append([words])

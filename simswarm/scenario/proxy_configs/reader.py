@@ -33,11 +33,13 @@ _NGINX_ROOT = "/etc/nginx"
 class _Syntax(NamedTuple):
     list_includes: Callable[[str], list[str]]
     find_pools: Callable[[Sequence[str]], Iterator[Pool]]
+    list_snippets: Callable[[str], list[str]] = lambda text: []
+    """Returns the names that a file defines, and that an include may have instead of a path."""
 
 
 _SYNTAXES: Mapping[Program, _Syntax] = {
     "nginx": _Syntax(nginx.list_includes, nginx.find_pools),
-    "caddy": _Syntax(caddy.list_includes, caddy.find_pools),
+    "caddy": _Syntax(caddy.list_includes, caddy.find_pools, caddy.list_snippets),
     "haproxy": _Syntax(haproxy.list_includes, haproxy.find_pools),
 }
 
@@ -82,6 +84,7 @@ def _find_pools(
             continue
         mounted = MountedFiles([mount for mount in mounts if mount.program == program], files)
         texts = []
+        missing = set()
         paths = list(dict.fromkeys(mounted.loaded))
         for path in paths:
             if path.endswith((".json", ".yml", ".yaml")):
@@ -96,9 +99,10 @@ def _find_pools(
                 paths += [other for other in included if other not in paths]
                 is_stock = is_official and places[0].startswith(f"{_NGINX_ROOT}/")
                 if not (included or is_stock or _FILE_WITHOUT_ROUTES.search(pattern)):
-                    yield UNKNOWN_POOL
+                    missing.add(pattern)
+        missing.difference_update(*map(syntax.list_snippets, texts))
         yield from syntax.find_pools(texts)
-        if not mounted.is_complete:
+        if missing or not mounted.is_complete:
             yield UNKNOWN_POOL
 
 
