@@ -11,7 +11,6 @@ from simswarm.hunt.swarm.failures import Failure, run_scenario
 from simswarm.hunt.swarm.simplifications import (
     FaultFreeControl,
     build_scenario_shrinker,
-    is_generated_event,
 )
 from simswarm.hunt.swarm.target import (
     PROFILES,
@@ -154,7 +153,7 @@ def test_drawn_faults_are_known_by_their_ids():
     drawn = with_events(
         scenario_of(), generate_fault_events(scenario_of(), 1, "swarm")[:1], "fault"
     )
-    assert [is_generated_event(event) for event in drawn.events] == [False, False, True]
+    assert [event.is_generated for event in drawn.events] == [False, False, True]
 
 
 # ── the whole ────────────────────────────────────────────────────────────────────────────────
@@ -193,7 +192,7 @@ def test_a_failure_is_found_shrunk_and_reproduced_by_its_file(shrunk):
         assert (run.verdict, run.digest) == ("fail", caught.digest)
     # it is the faults' doing still
     scenario = load_scenario(small.text)
-    convergence = tuple(event for event in scenario.events if not is_generated_event(event))
+    convergence = tuple(event for event in scenario.events if not event.is_generated)
     outcome = run_scenario(scenario.model_copy(update={"events": convergence}))
     assert not outcome.has_matching_failure(Failure("expectation", small.invariant))
 

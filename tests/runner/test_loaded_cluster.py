@@ -58,7 +58,7 @@ def test_uneven_slices_give_the_result_of_a_whole_run(variant, tmp_path):
 
 @pytest.mark.parametrize("variant", ["plain", "traffic", "traffic-until", "nemesis"])
 def test_endless_processes_run_to_the_end_of_a_run_that_replays(variant, tmp_path, monkeypatch):
-    monkeypatch.setattr("simswarm.runner.run_length.GRACE", 10 * SECOND)
+    monkeypatch.setattr("simswarm.runner.rest.RestWait.grace", 10 * SECOND)
     settings = (
         VARIANTS[variant]
         if "traffic" in variant

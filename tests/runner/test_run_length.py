@@ -250,7 +250,7 @@ def test_a_leader_that_has_just_booted_gets_the_whole_heartbeat_timeout():
 
 @pytest.mark.slow
 def test_a_crash_loop_ends_at_the_same_time_if_a_caller_steps_into_it(monkeypatch):
-    monkeypatch.setattr("simswarm.runner.run_length.LOOP_LIMIT", 60 * SECOND)
+    monkeypatch.setattr("simswarm.runner.rest.LOOP_LIMIT", 60 * SECOND)
     whole = run(
         RELEASE,
         expect=(),

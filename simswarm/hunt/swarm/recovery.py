@@ -17,7 +17,7 @@ from collections.abc import Collection
 from typing import Any, NamedTuple
 
 from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
-from simswarm.hunt.swarm.simplifications import is_generated_event, select_events_until
+from simswarm.hunt.swarm.simplifications import select_events_until
 from simswarm.scenario.model import Event, Expectation, Scenario, actions
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant, format_duration
@@ -142,9 +142,9 @@ def _is_permanent_damage(event: Event) -> bool:
     """Return True for a random fault that never ends: no stack can get a destroyed disk back."""
     match event.action:
         case actions.Crash(lose="disk"):
-            return is_generated_event(event)
+            return event.is_generated
         case actions.DiskFault(corrupt=share) if share:
-            return is_generated_event(event)
+            return event.is_generated
     return False
 
 

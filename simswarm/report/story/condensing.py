@@ -12,7 +12,7 @@ Invariants:
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
@@ -56,6 +56,14 @@ def condense_story(lines: Sequence[Line], records: Iterable[TraceRecord]) -> lis
         replacements |= dict.fromkeys(group)
         replacements[place] = replace(kept[place], text=_describe_group(topics), remark=remark)
     return [shown for index, line in enumerate(kept) if (shown := replacements.get(index, line))]
+
+
+def select_headlines(lines: Sequence[Line], records: Iterable[TraceRecord]) -> list[Line]:
+    """Return only the alarms of a story, and the first line after each event."""
+    times = [line.t for line in lines]
+    events = (record for record in records if isinstance(record, EventFired))
+    first = {bisect_left(times, event.t_ns) for event in events if not event.undone}
+    return [line for index, line in enumerate(lines) if line.alarm or index in first]
 
 
 def _group_lines(

@@ -36,6 +36,8 @@ class EventTargets:
         self, occurrence: Occurrence, targets: Sequence[Target], field: str = "target"
     ) -> ResolvedTargets:
         """Return the nodes that match `targets`, which are the value of an action's `field`."""
+        if occurrence.turn is not None:
+            return ResolvedTargets(occurrence.turn, "")
         # Every occurrence of an event draws its own random targets.
         suffix = f"/{occurrence.count}" if occurrence.count > 1 else ""
         stream = self._entropy.fork(f"targets/{occurrence.number}/{field}{suffix}")

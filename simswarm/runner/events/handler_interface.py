@@ -35,6 +35,8 @@ class Occurrence:
     event: Event
     respond: Callable[[object], None]
     """Passes the response to a command, call or request to whoever has injected the event."""
+    turn: tuple[str, ...] | None = None
+    """For an event with `each(…)`, the node whose turn it is; none if the target matches none."""
 
     @property
     def id(self) -> str | None:

@@ -1,6 +1,6 @@
 """Applies an expectation to every occurrence of its event, and selects the result to report.
 
-Each occurrence of an event with `every` has an id of its own (`state/events.py`), and gets its own
+Each occurrence of a repeated event has an id of its own (`state/events.py`), and gets its own
 checker. The checkers therefore know nothing about repetition. The checker of the next occurrence
 exists before that occurrence fires, because a verdict can depend on the state before the event.
 """
@@ -29,7 +29,7 @@ class Occurrences:
     def __init__(self, first: ExpectationChecker, events: Sequence[Event]) -> None:
         self.checkers = [first]
         self._id = find_starting_event(first.check) or ""
-        self.event = next((event for event in events if event.every and event.id == self._id), None)
+        self.event = next((item for item in events if item.repeats and item.id == self._id), None)
         """The event that starts the expectation, if that event repeats."""
         self.has_announced_failure = False
 
@@ -57,11 +57,19 @@ class Occurrences:
     ) -> ExpectationResult:
         """Return a checker's result, with the number and the time of its occurrence."""
         number = self.checkers.index(checker) + 1
-        at = checker.view.event_times.fired.get(format_occurrence_id(self._id, number))
+        times = checker.view.event_times
+        at = times.fired.get(format_occurrence_id(self._id, number))
         if at is None:
             return result
-        occurrence = f"occurrence {number} of '{self._id}', at {seconds(at)}"
-        return replace(result, message=f"{occurrence}: {result.message}", unconverged="")
+        occurrence = f"occurrence {number} of '{self._id}'"
+        if (turns := times.turns.get(self._id)) is not None and turns.nodes:
+            occurrence = f"without {turns.nodes[number - 1]}"
+        return replace(
+            result,
+            message=f"{occurrence}, at {seconds(at)}: {result.message}",
+            brief_message=result.brief_message and f"{occurrence}: {result.brief_message}",
+            unconverged="",
+        )
 
     def select_worst_result(self, judged: Sequence[ExpectationChecker]) -> ExpectationResult:
         """Return the worst result of the judged occurrences, and count them in its message.
@@ -72,11 +80,15 @@ class Occurrences:
             return self.name_occurrence(self.checkers[0], self.checkers[0].final_outcome())
         worst = min(judged, key=_rank_result)
         result = self.name_occurrence(worst, worst.final_outcome())
-        fired = len(worst.view.event_times.repetitions.get(self._id, ()))
+        times = worst.view.event_times
+        if self._id in times.turns:  # The turn with an accepted outage is rarely the worst one.
+            result = replace(result, accepted=max(item.outcome().accepted for item in judged))
+        fired = len(times.repetitions.get(self._id, ()))
         if fired <= 1 or worst.interruption:
             return result
         alike = sum(checker.verdict == result.verdict for checker in judged)
-        count = f"{alike} of {plural(fired, 'occurrence')} {_VERDICT_WORDS[result.verdict]}"
+        noun = "outage" if self._id in times.turns else "occurrence"
+        count = f"{alike} of {plural(fired, noun)} {_VERDICT_WORDS[result.verdict]}"
         skipped = f", {fired - len(judged)} skipped" if fired > len(judged) else ""
         return replace(result, message=f"{result.message}; {count}{skipped}")
 

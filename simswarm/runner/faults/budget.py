@@ -14,6 +14,9 @@ counts by number; a condition (`when`) may fire at any time; a fault without an 
 With `keep_quorum`, every node that an event may promote counts as a manager, and the limit is a
 minority of the smallest group that demotions may leave.
 
+The turns of `each(…)` are left out: a manager's turn waits for the random faults that end
+(`runner/turns/`). Only a fault that never ends must leave room for a turn.
+
 Invariants:
     I1. With `keep_quorum`, at every instant a majority of the managers is healthy, as far as that
         is known beforehand.
@@ -32,7 +35,7 @@ from simswarm.runner.faults.role_changes import find_role_change, list_possible_
 from simswarm.scenario.grammar.durations import LONGEST
 from simswarm.scenario.grammar.moments import AfterEvent, At
 from simswarm.scenario.grammar.quantities import WHOLE
-from simswarm.scenario.grammar.targets import Group, LabelSelector, Named, Random, Target
+from simswarm.scenario.grammar.targets import Each, Group, LabelSelector, Named, Random, Target
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.event import Every
 from simswarm.swarm.base.time import SECOND, Duration, Instant
@@ -105,6 +108,14 @@ def find_outages(scenario: Scenario, events: Iterable[Event]) -> list[Outage]:
     return [outage for event in events for outage in finder.outages(event)]
 
 
+def find_passing_random_outages(scenario: Scenario) -> list[Outage]:
+    """Return the outages of managers that random faults cause, except those that never end."""
+    finder = _OutageFinder(scenario, follow_roles=True)
+    generated = (event for event in scenario.events if event.is_generated)
+    outages = (outage for event in generated for outage in finder.outages(event))
+    return [outage for outage in outages if outage.end < FOREVER]
+
+
 def keeps_quorum(scenario: Scenario) -> bool:
     """Return True if a majority of the managers is healthy at every instant."""
     found = find_outages(scenario, scenario.events)
@@ -131,7 +142,7 @@ class _OutageFinder:
     def outages(self, event: Event) -> Iterable[Outage]:
         """Yield the outage that an event causes."""
         managers = self._find_affected_managers(event.action)
-        if not managers.names and not managers.unknown:
+        if event.each is not None or (not managers.names and not managers.unknown):
             return
         start = self._find_firing_time(event) or 0
         action = event.action
@@ -143,6 +154,14 @@ class _OutageFinder:
         yield Outage(
             start, end, managers.names, min(managers.unknown, len(self._managers)), loses_disk
         )
+
+    def find_turns(self) -> list[Outage]:
+        """Return an outage for each event whose turns may have a manager down at any time."""
+        return [
+            Outage(0, FOREVER, unknown=1)
+            for event in self._events
+            if event.each is not None and self._resolve_target(event.each).unknown
+        ]
 
     def count_fewest_managers(self, until: Instant) -> int:
         """Return a lower bound on the number of managers at any time before `until`."""
@@ -282,6 +301,8 @@ class _OutageFinder:
             case Random(drawn, of):
                 among = self._resolve_target(of)
                 return ManagerSet((), min(drawn, len(among.names) + among.unknown))
+            case Each(of):
+                return ManagerSet((), int(self._resolve_target(of) != ManagerSet(())))
             case _:  # nodes that run a service, which may be any managers
                 return ManagerSet((), count)
 
@@ -301,6 +322,7 @@ class Budget:
         self._outages = [
             outage for event in scenario.events for outage in self._finder.outages(event)
         ]
+        self._turns = self._finder.find_turns()
         self.minority = count_tolerated_failures(scenario.cluster.managers)
 
     def spend(self, events: Iterable[Event]) -> bool:
@@ -314,6 +336,10 @@ class Budget:
         tolerated = count_tolerated_failures(self._finder.count_fewest_managers(end))
         if self._keep_quorum and count_peak_faulty_managers(total, new) > tolerated:
             return False
+        if self._keep_quorum and self._turns and any(outage.end >= FOREVER for outage in new):
+            lasting = [outage for outage in total if outage.end >= FOREVER]
+            if count_peak_faulty_managers([*lasting, *self._turns]) > tolerated:
+                return False
         loses_disks = any(outage.disk for outage in new)
         disk_losses = [outage for outage in total if outage.disk]
         if loses_disks and _count_faulty_managers(disk_losses) > self.minority:

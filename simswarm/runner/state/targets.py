@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import (
+    Each,
     Group,
     LabelSelector,
     Named,
@@ -93,6 +94,8 @@ class Resolver:
                 return self._find_nodes_running(service)
             case Random(count, of):
                 return self._draw_nodes(count, self._resolve_target(of))
+            case Each(of):  # `runner/turns/` takes these one at a time.
+                return self._resolve_target(of)
 
     def _list_managers_leader_first(self) -> list[str]:
         return sorted(self._view.members, key=lambda name: name != self._view.truth.leader)
@@ -132,7 +135,7 @@ def walk_targets(value: object) -> Iterator[Target]:
     match value:
         case Named() | LabelSelector() | Running() | Group.LEADER:
             yield value
-        case Random(_, among):
+        case Random(of=among) | Each(of=among):
             yield from walk_targets(among)
         case tuple():
             for item in value:

@@ -54,7 +54,8 @@ def _is_resilience_test(scenario: Scenario) -> bool:
     """
     must_converge = any(expectation.kind == "converged" for expectation in scenario.expect)
     is_about_services = bool(scenario.traffic) or any(
-        isinstance(target, Running) for event in scenario.events for target in find_selectors(event)
+        event.each or any(isinstance(target, Running) for target in find_selectors(event))
+        for event in scenario.events
     )
     return scenario.begin == "converged" and must_converge and is_about_services
 

@@ -7,6 +7,7 @@
     zone=a  labels.disk==ssd  labels.disk!=ssd
     running(web)                 nodes that run a task of the service
     random(workers)  random(2, workers)
+    each(workers)  each(needed)  one node at a time; only for `crash` (`runner/turns/`)
 
 A field contains one target or a list of targets. Targets are resolved at the time they are used;
 random targets are drawn using the run's seed.
@@ -34,6 +35,7 @@ _WORD = re.compile(_NAME)
 _ZONE = re.compile(rf"zone\s*(?P<op>==|=|!=)\s*(?P<value>{_NAME})")
 _LABEL = re.compile(r"labels\.(?P<key>[A-Za-z0-9_./-]+?)\s*(?P<op>==|!=|=)\s*(?P<value>[^\s=!]+)")
 _RUNNING = re.compile(rf"running\(\s*({_NAME})\s*\)")
+_EACH = re.compile(r"each\((.*)\)", re.DOTALL)
 _RANDOM = re.compile(r"random\((?:\s*(\d{1,6})\s*,)?(.*)\)", re.DOTALL)
 
 
@@ -79,9 +81,18 @@ class Random(Value, frozen=True, tag="random"):
     of: Target
 
 
-Target: TypeAlias = Group | Named | LabelSelector | Running | Random
+class Each(Value, frozen=True, tag="each"):
+    """A target that selects the nodes of another target in turn."""
+
+    of: Target
+    only_needed: bool = False
+    """True to take nodes only until every service has lost one."""
+
+
+Target: TypeAlias = Group | Named | LabelSelector | Running | Random | Each
 WORDS = tuple(group.value for group in Group)
 _SYNTAX = "a target is a node, leader, managers, zone=a, running(web), random(2, workers), …"
+_EACH_EXAMPLE = "write crash: each(needed), each(all) or each(workers)"
 
 
 def parse_target(value: object) -> Target:
@@ -101,6 +112,8 @@ def parse_target(value: object) -> Target:
         return _parse_random(parsed[1], parsed[2].strip())
     if _WORD.fullmatch(text):
         return Named(text)
+    if _EACH.fullmatch(text):
+        raise invalid("E130", "each(…) must be the only target of a crash", _EACH_EXAMPLE)
     raise invalid("E130", f"{describe_value(value)} is not a valid target", _suggest_fix(text))
 
 
@@ -154,6 +167,20 @@ def parse_targets(value: object) -> tuple[Target, ...]:
     return parse_each(parse_target, value)
 
 
+def parse_crash_targets(value: object) -> tuple[Target, ...]:
+    """Parse the targets of a crash, which may also be one `each(…)`."""
+    alone = value[0] if isinstance(value, list) and len(value) == 1 else value
+    parsed = _EACH.fullmatch(alone.strip()) if isinstance(alone, str) else None
+    if parsed is None:
+        return parse_targets(value)
+    text = parsed[1].strip()
+    if text == "needed":
+        return (Each(Group.ALL, only_needed=True),)
+    if not text or _RANDOM.fullmatch(text):
+        raise invalid("E130", "each(…) needs a fixed group of nodes", _EACH_EXAMPLE)
+    return (Each(parse_target(text)),)
+
+
 def serialize_target(value: Target) -> str:
     """Format a target in scenario syntax."""
     match value:
@@ -168,6 +195,8 @@ def serialize_target(value: Target) -> str:
             return f"running({service})"
         case Random(count, of):
             return f"random({count}, {serialize_target(of)})"
+        case Each(of, only_needed):
+            return f"each({'needed' if only_needed else serialize_target(of)})"
 
 
 def serialize_targets(value: tuple[Target, ...]) -> str | list[str]:
@@ -189,6 +218,10 @@ SCHEMA: JsonSchema = {
 
 Targets = Annotated[tuple[Target, ...], CustomSyntax(parse_targets, serialize_targets, SCHEMA)]
 """The field type for one or more targets."""
+CrashTargets = Annotated[
+    tuple[Target, ...], CustomSyntax(parse_crash_targets, serialize_targets, SCHEMA)
+]
+"""The field type for the targets of a crash."""
 
 
 def parse_partition_groups(value: object) -> tuple[tuple[Target, ...], ...]:

@@ -71,7 +71,7 @@ def may_target_select_node(target: targets.Target, node: Node) -> bool:
             return not is_manager
         case targets.LabelSelector(key, value, equal):
             return (label(node.spec.labels, key) == value) == equal
-        case targets.Random(of=among):
+        case targets.Random(of=among) | targets.Each(of=among):
             return may_target_select_node(among, node)
         case targets.Group.ALL | targets.Running():
             return True

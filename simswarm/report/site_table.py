@@ -1,0 +1,102 @@
+"""Formats the table that says which outage has cost which site how many seconds.
+
+    seconds lost without  m1   w1    w3
+    shop                  19!  (77)  8
+    blog                  27!  2     -
+
+Its input is the key `turns` of a result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, TypeAlias
+
+from simswarm.swarm.base.words import plural
+
+_Turn: TypeAlias = Mapping[str, Any]
+_Loss: TypeAlias = Mapping[str, Any]
+
+MAX_COLUMNS = 12
+"""The number of outages above which the short table shows only the worst."""
+MAX_NODES = 3
+"""The number of nodes above which a heading only counts them."""
+_GAP = 2
+_MARKS = {"fail": "!", "undecided": "?"}
+
+
+def format_site_table(turns: Sequence[_Turn], width: int, *, is_complete: bool) -> Iterator[str]:
+    """Yield the lines of the table and its legend. Columns beyond `width` begin a new block."""
+    shown = turns if is_complete else _select_worst(turns)
+    are_crashes = all(turn["action"] == "crash" and turn["nodes"] for turn in turns)
+    heading = "seconds lost without" if are_crashes else "seconds lost after"
+    rows = [[heading, *(_name_outage(turn, are_crashes=are_crashes) for turn in shown)]]
+    for kind in ("flows", "services"):
+        names = dict.fromkeys(name for turn in turns for name in turn[kind])
+        rows += ([name, *(_format_loss(turn[kind].get(name)) for turn in shown)] for name in names)
+    yield from _align(rows, width)
+    notes = list(_explain_marks([loss for turn in shown for loss in _list_losses(turn)]))
+    if omitted := len(turns) - len(shown):
+        notes.append(f"-v shows {plural(omitted, 'milder outage')}")
+    if notes:
+        yield "; ".join(notes)
+
+
+def _list_losses(turn: _Turn) -> list[_Loss]:
+    return [*turn["flows"].values(), *turn["services"].values()]
+
+
+def _select_worst(turns: Sequence[_Turn]) -> list[_Turn]:
+    """Return the outages with the most broken limits and lost seconds, in their order."""
+
+    def rate(index: int) -> tuple[int, float]:
+        losses = _list_losses(turns[index])
+        broken = sum(loss["verdict"] in _MARKS for loss in losses)
+        return -broken, -sum(loss["lost"] + loss["accepted"] for loss in losses)
+
+    worst = sorted(range(len(turns)), key=rate)[:MAX_COLUMNS]
+    return [turns[index] for index in sorted(worst)]
+
+
+def _name_outage(turn: _Turn, *, are_crashes: bool) -> str:
+    names = turn["nodes"]
+    nodes = "+".join(names) if len(names) <= MAX_NODES else plural(len(names), "node")
+    return nodes if are_crashes else f"{turn['event'] or turn['action']} {nodes}".rstrip()
+
+
+def _format_loss(loss: _Loss | None) -> str:
+    if loss is None:
+        return ""
+    mark = _MARKS.get(loss["verdict"], "")
+    parts = [f"{_format_seconds(loss['lost'])}{mark}"] if loss["lost"] or mark else []
+    if loss["accepted"]:
+        parts.append(f"({_format_seconds(loss['accepted'])})")
+    return " ".join(parts) or "-"
+
+
+def _format_seconds(seconds: float) -> str:
+    return "<1" if 0 < seconds < 1 else f"{seconds:.0f}"
+
+
+def _explain_marks(losses: Sequence[_Loss]) -> Iterator[str]:
+    verdicts = {loss["verdict"] for loss in losses}
+    if "fail" in verdicts:
+        yield "! is over the limit"
+    if "undecided" in verdicts:
+        yield "? is undecided"
+    if any(loss["accepted"] for loss in losses):
+        yield "( ) is accepted by `unless_down`"
+
+
+def _align(rows: Sequence[Sequence[str]], width: int) -> Iterator[str]:
+    """Yield the rows in blocks of columns that fit the width, each with the first column."""
+    widths = [max(map(len, column)) + _GAP for column in zip(*rows, strict=True)]
+    blocks = [[0]]
+    for index in range(1, len(widths)):
+        needed = sum(widths[column] for column in (*blocks[-1], index)) - _GAP
+        if needed > width and len(blocks[-1]) > 1:
+            blocks.append([0])
+        blocks[-1].append(index)
+    for block in blocks:
+        for row in rows:
+            yield "".join(row[column].ljust(widths[column]) for column in block).rstrip()
