@@ -16,6 +16,7 @@ _TOKEN = re.compile(
     | \S+""",
     re.VERBOSE | re.DOTALL | re.MULTILINE,
 )
+_JSON = re.compile(r'\s*\{\s*"')
 _NETWORK_PREFIX = re.compile(r"^tcp[46]?/")
 _PROXY_DIRECTIVES = ("reverse_proxy", "php_fastcgi", "proxy")
 _MEMBER_DIRECTIVES = ("to", "upstream")
@@ -47,23 +48,37 @@ def find_pools(texts: Sequence[str]) -> Iterator[Pool]:
                 for word in arguments
                 if word != "{" and not word.startswith(_MATCHER_PREFIXES)
             ]
-            if name in _PROXY_DIRECTIVES:
+            if _is_unread(name, arguments):
+                yield UNKNOWN_POOL
+            elif name in _PROXY_DIRECTIVES:
                 pools.append(addresses)
             elif name in _MEMBER_DIRECTIVES and blocks and blocks[-1] is not None:
                 blocks[-1] += addresses
-            elif name in _UNREAD_DIRECTIVES or _hides_upstream(name, arguments):
-                yield UNKNOWN_POOL
             if (name, *arguments)[-1] == "{":
                 blocks.append(addresses if name in _PROXY_DIRECTIVES else None)
             elif name == "}" and blocks:
                 blocks.pop()
         yield from (Pool(tuple(addresses)) for addresses in pools)
+        if blocks or _JSON.match(text):
+            yield UNKNOWN_POOL
 
 
-def _hides_upstream(name: str, arguments: Sequence[str]) -> bool:
-    """Return True for a line that a variable replaces, or that has further directives on it."""
+def _is_unread(name: str, arguments: Sequence[str]) -> bool:
+    """Return True for a line that may have upstreams, but whose words aren't simply addresses."""
     is_variable = name.startswith("{$") and not arguments
-    return is_variable or any(word in _PROXY_DIRECTIVES[:2] for word in arguments)
+    # In version 1, a path comes first. Any other `proxy` is a plugin's directive, or a mere name.
+    is_other_proxy = name == "proxy" and not "".join(arguments).startswith("/")
+    has_block_inside = name in _PROXY_DIRECTIVES and any(
+        word.startswith("{") and not word.startswith("{$") for word in arguments[:-1]
+    )
+    has_further_directive = any(word in _PROXY_DIRECTIVES[:2] for word in arguments)
+    return (
+        name in _UNREAD_DIRECTIVES
+        or is_variable
+        or is_other_proxy
+        or has_block_inside
+        or has_further_directive
+    )
 
 
 def _split_lines(text: str) -> Iterator[list[str]]:

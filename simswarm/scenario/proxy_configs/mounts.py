@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
-from pathlib import PurePosixPath
+from collections.abc import Sequence
+from contextlib import suppress
+from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from simswarm.docker.compose.model import Config, ServiceConfig
@@ -30,16 +31,17 @@ _CONFIG_FILE = re.compile(
 _LOADED_FILE = re.compile(r"\.(conf|cfg|template|caddy)$|/Caddyfile$|/sites-\w+/[^/]+$")
 """The files of a mounted directory that a proxy's default configuration loads."""
 _MAIN_FILES = ("nginx.conf", "Caddyfile")
+_INCLUDED_DIRECTORY = re.compile(r"(\.d|/sites-\w+)$")
+"""A directory whose files are all parts of a configuration, whatever their names."""
 _DATA_NAME = re.compile(r"ssl|tls|cert|key|pki|secret|passw|auth|html|www|log|cache|errors|maps")
 """Words in the names of the directories and files beside a configuration that have no routes."""
-_MAX_ENTRIES = 2000
-"""The most files and directories to list for one service."""
+_MAX_COMPARISONS = 100_000
+"""The most paths to compare with patterns for one program."""
 
 
-class ConfigMount(NamedTuple):
-    """A config, secret or mount that provides a proxy's configuration, or a part of it."""
+class Mount(NamedTuple):
+    """A config, secret or mount, or a file or directory in one."""
 
-    program: Program
     source: str | None
     """The path as written in the stack file, or None if the content isn't part of the project."""
     target: str
@@ -48,17 +50,15 @@ class ConfigMount(NamedTuple):
         return f"{self.source or ''}:{self.target}"
 
 
-def list_config_mounts(config: Config, service: ServiceConfig) -> Iterator[ConfigMount]:
-    """Yield what a service mounts at the paths where proxies keep their configuration."""
+def list_mounts(config: Config, service: ServiceConfig) -> list[Mount]:
+    """Return the configs, secrets and mounts of a service."""
     declared = {key: item.written_file for key, item in config.configs}
     mounts = [
         *((declared.get(item.source), item.target or item.source) for item in service.configs),
         *((None, item.target) for item in service.secrets),
         *((item.relative_source, item.target) for item in service.volumes if item.type != "tmpfs"),
     ]
-    for source, target in mounts:
-        if program := find_configured_program(target):
-            yield ConfigMount(program, source or None, _normalize(target))
+    return [Mount(source or None, _normalize(target)) for source, target in mounts]
 
 
 def find_configured_program(target: str) -> Program | None:
@@ -80,57 +80,96 @@ def _may_hold_routes(path: str) -> bool:
 
 
 class MountedFiles:
-    """The files that some mounts put into a container, by their paths there."""
+    """The files that a service's mounts put into its container, by their paths there.
 
-    def __init__(self, mounts: Sequence[ConfigMount], files: Files) -> None:
+    A directory is listed only when a pattern leads into it, so data beside the configuration isn't
+    touched.
+    """
+
+    def __init__(self, mounts: Sequence[Mount], files: Files) -> None:
+        # A mount hides what a mount of one of its parent directories has at its path.
+        self._mounts = sorted(mounts, key=lambda mount: len(mount.target))
         self._files = files
-        self._sources: dict[str, str] = {}
-        self.loaded: list[str] = []
-        """The files that the proxy loads even if no other file includes them."""
+        self._listings: dict[str, list[str] | None] = {}
+        self._bytes_left = MAX_BYTES
+        self._comparisons_left = _MAX_COMPARISONS
         self.is_complete = True
-        """False if a mount couldn't be listed, or a file couldn't be read."""
-        for mount in mounts:
-            try:
-                loaded = self._add_mount(mount)
-            except OSError:
-                loaded = []
-            self.loaded += loaded
-            self.is_complete &= bool(loaded)
+        """False if a file or directory that the proxy uses couldn't be read."""
 
-    def find(self, pattern: str) -> list[str]:
-        """Return the files that match an absolute path, which may have wildcards."""
-        return [path for path in self._sources if PurePosixPath(path).match(pattern)]
-
-    def read(self, path: str) -> str | None:
-        """Return the text of a file, or None if it is unreadable or too large."""
-        source = self._sources[path]
-        try:
-            data = self._files.named.read(source, "hosts", MAX_BYTES, self._files.locate(source))
-        except OSError:
-            data = None
-        if data is None or len(data) == MAX_BYTES:
-            self.is_complete = False
-            return None
-        return decode_text(data, errors="replace")
-
-    def _add_mount(self, mount: ConfigMount) -> list[str]:
-        """Register the files of a mount, and return those that the proxy loads by itself."""
-        if mount.source is None:
-            return []
-        pending = [(mount.source, mount.target)]
-        for source, target in pending:
-            names = self._files.named.list_directory(source, self._files.locate(source))
-            if names is None:
-                self._sources[target] = source
-            elif len(pending) + len(names) > _MAX_ENTRIES:
-                return []
-            elif _may_hold_routes(target):
-                visible = (name for name in names if not name.startswith("."))
-                pending += [(f"{source}/{name}", f"{target}/{name}") for name in visible]
-        if mount.target in self._sources:
-            return [mount.target]
-        top = [path for path in self._sources if posixpath.dirname(path) == mount.target]
-        if main := [path for path in top if posixpath.basename(path) in _MAIN_FILES]:
+    def list_loaded(self, mount: Mount) -> list[Mount]:
+        """Return the files of a mount that the proxy loads even if no other file includes them."""
+        if mount.source is None or self._list(mount.source) is None:
+            return [mount]
+        top = self.find(f"{mount.target}/*")
+        main = [file for file in top if posixpath.basename(file.target) in _MAIN_FILES]
+        if main and not _INCLUDED_DIRECTORY.search(mount.target):
             # The official image of nginx turns its templates into files that the main one includes.
             return [*main, *self.find(f"{mount.target}/templates/*.template")]
-        return list(filter(_LOADED_FILE.search, top))
+        loaded = [file for file in top if _LOADED_FILE.search(file.target)]
+        self.is_complete &= bool(loaded)
+        return loaded
+
+    def find(self, pattern: str) -> list[Mount]:
+        """Return the files that match an absolute path, which may have wildcards."""
+        parts = pattern.split("/")
+        found: dict[str, Mount] = {}
+        for mount in self._mounts:
+            root = mount.target.split("/")
+            if len(root) <= len(parts) and all(map(self._matches, root, parts)):
+                entries = [mount]
+                for part in parts[len(root) :]:
+                    entries = [child for entry in entries for child in self._select(entry, part)]
+                found |= {entry.target: entry for entry in entries}
+        return [
+            entry
+            for entry in found.values()
+            if entry.source is None or self._list(entry.source) is None
+        ]
+
+    def read(self, file: Mount) -> str:
+        """Return the text of a file; no text if it is unreadable, binary, or too much in all."""
+        if file.source is not None and self._bytes_left:
+            base = self._files.locate(file.source)
+            with suppress(OSError):
+                data = self._files.named.read(file.source, "hosts", self._bytes_left, base)
+                self._bytes_left -= len(data)
+                text = decode_text(data, errors="replace")
+                # UTF-16 has null bytes too, but then decodes without errors.
+                is_binary = "\0" in text or (b"\0" in data and "\ufffd" in text)
+                if self._bytes_left and not is_binary:
+                    return text
+        self.is_complete = False
+        return ""
+
+    def _select(self, directory: Mount, pattern: str) -> list[Mount]:
+        """Return the entries of a directory whose names match a pattern, except hidden ones."""
+        source, target = directory
+        if source is None:
+            return []
+        names = self._list(source) or []
+        if len(names) > self._comparisons_left:
+            self.is_complete = False
+            return []
+        return [
+            Mount(f"{source}/{name}", f"{target}/{name}")
+            for name in names
+            if not name.startswith(".") and self._matches(name, pattern)
+        ]
+
+    def _matches(self, name: str, pattern: str) -> bool:
+        if not self._comparisons_left:
+            self.is_complete = False
+            return False
+        self._comparisons_left -= 1
+        return fnmatchcase(name, pattern)
+
+    def _list(self, source: str) -> list[str] | None:
+        """Return the names in a directory, or None for anything else."""
+        if source not in self._listings:
+            try:
+                names = self._files.named.list_directory(source, self._files.locate(source))
+            except OSError:
+                names = []
+                self.is_complete = False
+            self._listings[source] = names
+        return self._listings[source]

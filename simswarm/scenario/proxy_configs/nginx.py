@@ -22,8 +22,11 @@ _SCRIPT_DIRECTIVE = re.compile(r"_by_lua|^js_content$|^perl$")
 _VARIABLE = re.compile(r"\$(?:\{([a-z0-9_]\w*)\}|([a-z0-9_]\w*))")
 """Matches nginx's own variables. By convention, those that a template replaces are upper case."""
 _PATH_VARIABLE = re.compile(r"\$\{?(request_uri|uri|is_args)\b.*")
+_UNKNOWN_ADDRESS = "$unknown"
 _MAX_EXPANSIONS = 1000
 """The limit for substituting variables in one address; they can refer to each other."""
+_MAX_LENGTH = 1000
+"""The limit for the length of an address, which substitutions can increase."""
 
 
 class _Directive(NamedTuple):
@@ -108,7 +111,7 @@ def _substitute_variables(written: str, variables: Mapping[str, Sequence[str]]) 
     addresses = []
     pending = [written]
     for _ in range(_MAX_EXPANSIONS):
-        if not pending:
+        if not pending or len(pending[0]) > _MAX_LENGTH:
             break
         address = _PATH_VARIABLE.sub("", re.sub("^[^/]*://", "", pending.pop(0)))
         found = _VARIABLE.search(re.split("[:/]", address)[0])
@@ -119,4 +122,4 @@ def _substitute_variables(written: str, variables: Mapping[str, Sequence[str]]) 
             ]
         else:
             addresses.append(address)
-    return [*addresses, *([written] if pending else [])]
+    return [*addresses, *([_UNKNOWN_ADDRESS] if pending else [])]

@@ -18,6 +18,10 @@ UNKNOWN_POOL = Pool(())
 
 
 def parse_host(address: str) -> str:
-    """Return the lowercase host of an address such as `http://api:8080/v1` or `api:8080`."""
-    authority = re.sub("^[^/]*://", "", address).partition("/")[0]
-    return authority.rpartition("@")[2].partition(":")[0].removesuffix(".").lower()
+    """Return the lowercase host of an address such as `http://api:8080/v1` or `api:8080`.
+
+    The result is empty if what looks like the host may be a user, whose password has a slash.
+    """
+    authority, _, path = re.sub("^[^/]*://", "", address).partition("/")
+    host, has_port, _ = authority.rpartition("@")[2].partition(":")
+    return "" if has_port and "@" in path else host.removesuffix(".").lower()

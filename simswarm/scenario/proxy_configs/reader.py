@@ -11,9 +11,10 @@ from simswarm.docker.compose.model import Config, ServiceConfig
 from simswarm.docker.compose.stacks import DEFAULT_NETWORK
 from simswarm.scenario.proxy_configs import caddy, haproxy, nginx
 from simswarm.scenario.proxy_configs.mounts import (
-    ConfigMount,
+    Mount,
     MountedFiles,
-    list_config_mounts,
+    find_configured_program,
+    list_mounts,
 )
 from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool, parse_host
 from simswarm.scenario.secrets_configs import Files
@@ -25,9 +26,14 @@ _LABEL = re.compile(r"[a-z0-9][a-z0-9_-]{0,62}")
 _OWN_CONTAINER = re.compile(r"localhost|unix|127(\.[0-9]+){3}|0\.0\.0\.0")
 _PUBLIC_HOST = re.compile(r"[a-z0-9_.-]+\.[a-z]{2,3}")
 """A name in the public DNS. With a longer ending, such as `.internal`, it may be an alias."""
-_FILE_WITHOUT_ROUTES = re.compile(r"mime\.types$|_params$|fastcgi[\w-]*\.conf$|/modules|ssl")
+_FILE_WITHOUT_ROUTES = re.compile(
+    r"(mime\.types|_params|fastcgi[\w-]{0,99}\.conf|ssl/?[\w.-]{0,99})$|/modules"
+)
 """The files that come with nginx or with a certificate, which needn't be mounted."""
 _NGINX_ROOT = "/etc/nginx"
+_STOCK_INCLUDE = re.compile(r"(/etc/nginx/)?(conf\.d|sites-enabled)/(\*|default)(\.conf)?")
+"""The files of the default site in an official image, which has no routes."""
+_MAX_ADDRESSES = 1000
 
 
 class _Syntax(NamedTuple):
@@ -57,15 +63,19 @@ def read_proxy_configs(
     """
     found = {}
     for service in config.services:
-        mounts = list(list_config_mounts(config, service))
-        sources = tuple(map(str, mounts))
+        programs = {
+            mount: program
+            for mount in list_mounts(config, service)
+            if (program := find_configured_program(mount.target))
+        }
+        sources = tuple(map(str, programs))
         if service.name in locked and locked[service.name].sources == sources:
             found[service.name] = locked[service.name]
-        elif mounts:
-            pools = list(_find_pools(service, mounts, files))
+        elif programs:
+            pools = _limit_addresses(_find_pools(config, service, programs, files))
             upstreams, is_complete = _keep_service_names(pools, config)
             found[service.name] = ProxyConfig(
-                program=mounts[0].program,
+                program=next(iter(programs.values())),
                 sources=sources,
                 upstreams=upstreams,
                 is_complete=is_complete,
@@ -74,36 +84,64 @@ def read_proxy_configs(
 
 
 def _find_pools(
-    service: ServiceConfig, mounts: Sequence[ConfigMount], files: Files
+    config: Config, service: ServiceConfig, programs: Mapping[Mount, Program], files: Files
 ) -> Iterator[Pool]:
     is_official = find_known_image(service.image).is_web_server
-    for program in dict.fromkeys(mount.program for mount in mounts):
+    for program in dict.fromkeys(programs.values()):
         syntax = _SYNTAXES.get(program)
         if syntax is None:
             yield UNKNOWN_POOL
             continue
-        mounted = MountedFiles([mount for mount in mounts if mount.program == program], files)
-        texts = []
-        missing = set()
-        paths = list(dict.fromkeys(mounted.loaded))
-        for path in paths:
-            if path.endswith((".json", ".yml", ".yaml")):
-                yield UNKNOWN_POOL
-                continue
-            texts.append(mounted.read(path) or "")
-            for pattern in dict.fromkeys(syntax.list_includes(texts[-1])):
-                # Caddy resolves a relative path against the file, and nginx against its root.
-                folders = (posixpath.dirname(path), _NGINX_ROOT)
-                places = [posixpath.normpath(posixpath.join(folder, pattern)) for folder in folders]
-                included = mounted.find(places[0]) or mounted.find(places[1])
-                paths += [other for other in included if other not in paths]
-                is_stock = is_official and places[0].startswith(f"{_NGINX_ROOT}/")
-                if not (included or is_stock or _FILE_WITHOUT_ROUTES.search(pattern)):
-                    missing.add(pattern)
-        missing.difference_update(*map(syntax.list_snippets, texts))
+        mounted = MountedFiles(list_mounts(config, service), files)
+        own = (mount for mount in programs if programs[mount] == program)
+        loaded = [file for mount in own for file in mounted.list_loaded(mount)]
+        texts, missing = _read_with_includes(loaded, syntax, mounted)
         yield from syntax.find_pools(texts)
-        if missing or not mounted.is_complete:
+        if not mounted.is_complete or any(_may_hide_routes(name, is_official) for name in missing):
             yield UNKNOWN_POOL
+
+
+def _read_with_includes(
+    loaded: Sequence[Mount], syntax: _Syntax, mounted: MountedFiles
+) -> tuple[list[str], set[str]]:
+    """Return the texts of some files and of all that they include, and the names not read."""
+    texts = []
+    missing = set()
+    pending = list(dict.fromkeys(loaded))
+    known = set(pending)
+    for file in pending:
+        if file.target.endswith((".json", ".yml", ".yaml")):
+            missing.add(file.target)
+            continue
+        texts.append(mounted.read(file))
+        for pattern in dict.fromkeys(syntax.list_includes(texts[-1])):
+            # Caddy resolves a relative path against the file, and nginx against its root.
+            folders = (posixpath.dirname(file.target), _NGINX_ROOT)
+            places = [posixpath.normpath(posixpath.join(folder, pattern)) for folder in folders]
+            included = mounted.find(places[0]) or mounted.find(places[1])
+            pending += [other for other in included if other not in known]
+            known.update(included)
+            if not included:
+                missing.add(pattern)
+    return texts, missing.difference(*map(syntax.list_snippets, texts))
+
+
+def _may_hide_routes(name: str, is_official: bool) -> bool:
+    """Return True if a file that couldn't be included, or such a pattern, may have routes."""
+    is_stock = is_official and _STOCK_INCLUDE.fullmatch(name)
+    return not (is_stock or _FILE_WITHOUT_ROUTES.search(name))
+
+
+def _limit_addresses(pools: Iterator[Pool]) -> list[Pool]:
+    """Return the first pools, so that a huge configuration can't stall everything that follows."""
+    kept: list[Pool] = []
+    count = 0
+    for pool in pools:
+        count += len(pool.addresses) or 1
+        if count > _MAX_ADDRESSES:
+            return [*kept, UNKNOWN_POOL]
+        kept.append(pool)
+    return kept
 
 
 def _keep_service_names(pools: Sequence[Pool], config: Config) -> tuple[tuple[Upstream, ...], bool]:
