@@ -31,6 +31,7 @@ _FILE_WITHOUT_ROUTES = re.compile(
 )
 """The files that come with nginx or with a certificate, which needn't be mounted."""
 _NGINX_ROOT = "/etc/nginx"
+_NGINX_PART = re.compile(r"/etc/nginx/conf\.d/[^/]+\.conf")
 _STOCK_INCLUDE = re.compile(r"(/etc/nginx/)?(conf\.d|sites-enabled)/(\*|default)(\.conf)?")
 """The files of the default site in an official image, which has no routes."""
 _MAX_ADDRESSES = 1000
@@ -95,10 +96,17 @@ def _find_pools(
         mounted = MountedFiles(list_mounts(config, service), files)
         own = (mount for mount in programs if programs[mount] == program)
         loaded = [file for mount in own for file in mounted.list_loaded(mount)]
-        texts, missing = _read_with_includes(loaded, syntax, mounted)
+        texts, missing = _read_with_includes(_select_roots(loaded), syntax, mounted)
         yield from syntax.find_pools(texts)
         if not mounted.is_complete or any(_may_hide_routes(name, is_official) for name in missing):
             yield UNKNOWN_POOL
+
+
+def _select_roots(loaded: Sequence[Mount]) -> Sequence[Mount]:
+    """Leave out the files of `conf.d` if the project's own main file decides whether they count."""
+    if not any(file.source and file.target == f"{_NGINX_ROOT}/nginx.conf" for file in loaded):
+        return loaded
+    return [file for file in loaded if not _NGINX_PART.fullmatch(file.target)]
 
 
 def _read_with_includes(

@@ -107,6 +107,14 @@ def test_caddy_1_is_understood(tmp_path):
             [NGINX_FILE, "./conf/b:/etc/nginx/routes.inc"],
         ),
         (
+            {"nginx.conf": API + BLOG, "d/a.conf": "proxy_pass http://unused;"},
+            [NGINX_FILE, "./conf/d:/etc/nginx/conf.d"],
+        ),
+        (
+            {"nginx.conf": f"{API} include conf.d/*.conf;", "d/a.conf": BLOG},
+            [NGINX_FILE, "./conf/d:/etc/nginx/conf.d"],
+        ),
+        (
             {"d/a.conf": API, "d/b.conf": "proxy_pass http://hidden;", "b": BLOG},
             ["./conf/b:/etc/nginx/conf.d/b.conf", "./conf/d:/etc/nginx/conf.d"],
         ),
