@@ -134,7 +134,7 @@ class LiveTraffic(TrafficRunner):
         client = self._clients[state] = LiveClient(
             self._live, self._fleet, self._view, state.name, state.flow, entropy, upstream, on_break
         )
-        client.balancer = self._create_balancer(state, entropy)
+        client.balancer = self._assign_balancer(state, entropy)
         return client
 
     def _attach_client(self, node: str, networks: Sequence[str]) -> bool:

@@ -41,7 +41,7 @@ class _Backend:
 
 
 class Balancer:
-    """The external load balancer of one traffic flow."""
+    """The external load balancer of one traffic flow, or of all flows through one proxy."""
 
     def __init__(self, env: SimEnvironment, entropy: Entropy, checks: Checks | None) -> None:
         self._env = env
