@@ -51,6 +51,10 @@ def estimate_percent(now: int, end: int, first_length: int) -> int:
     return 100 * now // max(end, first_length) if end else 0
 
 
+_CHANCE_FAILURES = 10
+"""The number of failed requests by which seeds may differ, without it meaning anything."""
+
+
 class SeedResult(NamedTuple):
     """The result of an expectation with one seed."""
 
@@ -58,11 +62,16 @@ class SeedResult(NamedTuple):
     outcome: ExpectationResult
 
     def is_clearly_worse_than(self, reported: ExpectationResult) -> bool:
-        """Return True for fewer replicas, a tenth less margin, or 1.5 times the measured value."""
+        """Return True for fewer replicas, a tenth less margin, or 1.5 times the measured value.
+
+        A few requests fail by chance, so their number must use up half of the margin, or double.
+        """
         if reported.margin is None or self.outcome.margin is None:
             return self.outcome.margin is not None
         loss = reported.margin - self.outcome.margin
         value = reported.measured or 0
+        if reported.counts_requests:
+            return loss > 0 and loss >= min(reported.margin / 2, max(value, _CHANCE_FAILURES))
         has_fewer_replicas = (self.outcome.measured or 0) < value  # Only replicas have a minimum.
         # Far from the limit, less than one unit, such as a second, is only jitter.
         threshold = min(reported.margin / 10, max(value / 2, 1))

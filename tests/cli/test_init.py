@@ -271,7 +271,7 @@ def init_first_answer(name):
     [
         ("behind-a-proxy", ["site stays up"]),
         ("database-without-volume", ["db keeps its data"]),
-        ("single-api", ["web served after outage-api"]),
+        ("single-api", ["web is served"]),
     ],
 )
 def test_the_loss_of_a_service_that_clients_may_need_fails(stack, failures):
@@ -287,7 +287,7 @@ def test_a_pass_names_the_outages_that_no_setting_avoids(stack, capsys):
     init_first_answer(stack)
     assert run(["run", str(SCENARIO), "--seed", "1"]) == 0
     report = capsys.readouterr().out
-    assert "db was down for" in report
+    assert "( ) is accepted by `unless_down`" in report
     assert report.count("note  requests may fail for as long as db is down") == 1
     assert "Explanation" not in report
 
@@ -358,19 +358,18 @@ def test_only_outages_that_no_second_replica_avoids_are_accepted(callee, hosts, 
     assert {check.unless_down for check in checks if check.flow} == {accepted}
 
 
-def test_services_that_are_confined_to_one_node_share_an_outage_and_keep_their_checks():
+def test_there_is_one_event_and_one_limit_for_each_site_and_each_other_database():
     database = DATABASE | {"deploy": PINNED}
     elsewhere = DATABASE | {"deploy": {"placement": {"constraints": ["node.hostname == w2"]}}}
     web = WEB | {"environment": {"DB_HOST": "db"}}
     scenario = init_services({"web": web, "log": database, "db": database, "other": elsewhere})
-    assert [event.id for event in scenario.events] == ["outage-db", "outage-other", "outage-web"]
+    assert [event.id for event in scenario.events] == ["outage"]
     kept = [entry.data_kept.service for entry in scenario.expect if entry.data_kept]
     assert kept == ["db", "log", "other"]
     assert [entry.name for entry in scenario.expect if entry.availability] == [
-        "web recovers after outage-db",
+        "web is served",
         "log recovers",
         "other recovers",
-        "web served after outage-web",
     ]
     assert not scenario.look_for
 
@@ -395,38 +394,42 @@ def test_the_report_on_eight_services_is_short_and_has_one_hint_for_both_databas
     capsys.readouterr()
     assert run(["run", str(SCENARIO)]) == 1
     lines = capsys.readouterr().out.splitlines()
-    assert len(lines) <= 150
+    assert len(lines) <= 60
     assert ["db0 and db1" in line for line in lines if line.startswith("  hint  ")] == [True]
 
 
-LABELS = {"labels": ["traefik.enable=true"]}
-CALLER = {"image": "web:1", "environment": {"API_URL": "http://api"}}
-WORKERS = {"placement": {"constraints": ["node.role == worker"]}}
-
-
-@pytest.mark.parametrize(
-    ("web", "api", "crashed"),
-    [
-        ({"ports": ["80:80"]}, {}, ["web", "api"]),
-        ({"ports": ["53:53/udp"]}, {}, ["web", "api"]),
-        ({"deploy": LABELS}, {}, ["web", "api"]),
-        ({"ports": ["80:80"]}, {"replicas": 2}, ["web"]),
-        ({"ports": ["80:80"]}, {"replicas": 2, **WORKERS}, ["web", "api"]),
-        ({"ports": ["80:80"]}, {"mode": "global", **WORKERS}, ["web", "api"]),
-        ({"ports": ["80:80"]}, {"replicas": 2, **LABELS}, ["web", "api"]),
-    ],
-)
-def test_entries_and_the_callees_that_may_run_on_one_node_are_crashed(web, api, crashed):
-    services = {"web": CALLER | web, "api": {"image": "api:1", "deploy": api}}
-    scenario = init_services(services | {"worker": {"image": "worker:1"}})
-    assert {event.id for event in scenario.events} == {f"outage-{name}" for name in crashed}
-
-
-def test_a_flow_is_limited_only_after_the_outages_of_services_that_it_needs():
+def test_every_flow_is_limited_in_every_outage():
     init_first_answer("eight-services")
-    names = [entry.get("name") for entry in yaml.safe_load(SCENARIO.read_text())["expect"]]
-    after_db0 = [name.split()[0] for name in names if name and name.endswith("outage-db0")]
-    assert after_db0 == ["app0", "app2", "app4"]
+    scenario = load_scenario(SCENARIO)
+    limits = [entry.availability for entry in scenario.expect if entry.availability]
+    assert [limit.flow for limit in limits] == [flow.name for flow in scenario.traffic]
+    assert {limit.during.id for limit in limits} == {"outage"}
+
+
+@pytest.mark.slow
+def test_a_proxy_behind_traefik_has_limits_for_its_sites():
+    Path("edge.conf").write_text("server { location / { proxy_pass http://api:80; } }")
+    traefik = {
+        "image": "traefik:v3.6",
+        "command": ["--providers.swarm", "--providers.swarm.exposedByDefault=false"],
+        "ports": ["80:80"],
+        "volumes": ["/var/run/docker.sock:/var/run/docker.sock:ro"],
+        "deploy": {"mode": "global", "placement": {"constraints": ["node.role == manager"]}},
+    }
+    labels = ["traefik.enable=true", "traefik.http.services.edge.loadbalancer.server.port=80"]
+    edge = {
+        "image": "nginx:1.27",
+        "volumes": ["./edge.conf:/etc/nginx/conf.d/default.conf:ro"],
+        "deploy": {"replicas": 2, "labels": labels},
+    }
+    init_services({"traefik": traefik, "edge": edge, "api": {"image": "api:1"}})
+    assert list_verdicts(SCENARIO)["edge is served"] == "fail"
+
+
+def test_many_images_with_the_same_defaults_share_a_line():
+    init_services({f"web{n}": {"image": f"web:{n}"} for n in range(9)})
+    (line,) = (line for line in SCENARIO.read_text().splitlines() if "{pull:" in line)
+    assert line.endswith("# the same for 8 more images")
 
 
 def test_a_service_that_never_listens_has_no_limit_on_its_downtime():

@@ -119,11 +119,15 @@ def _generate_action(random: Random, scenario: Document, number: int) -> Documen
         ]
     if number == 1:
         kinds += ["exit"] * (1 if is_replicated else 8)
+        kinds += ["turns"]
     match kind := random.choice(kinds):
         case "release":
             image = f"web:{number + 1}"
             scenario["images"][image] = random.choice(RELEASES)
             return {"update": {"service": "web", "image": image}}
+        case "turns":
+            nodes = random.choice(["needed", "all", "workers"]) if has_spare_managers else "workers"
+            return {"crash": f"each({nodes})", "for": random.choice(["8s", "40s"])}
         case "scale":
             return {"scale": {"web": 2 * number}}
         case "exit":

@@ -44,8 +44,7 @@ def measure_site_losses(
 ) -> list[EpisodeLosses]:
     """Return the table of a run that has ended at `end`; empty if it has nothing to compare."""
     episodes = view.episodes.begun
-    outages = sum(episode.is_outage for episode in episodes)
-    if not view.turns and (outages < 2 or len(view.flows) < 2):
+    if not episodes:
         return []
     limits = [
         checker
@@ -59,9 +58,11 @@ def measure_site_losses(
     for index, episode in enumerate(episodes):
         span = bounds[index], bounds[index + 1]
         flows = dict(_measure_flows(view, span, within[index], accepted))
-        if episode.is_outage or any(loss.lost or loss.accepted for loss in flows.values()):
+        has_failures = any(loss.lost or loss.accepted for loss in flows.values())
+        if episode.is_outage or has_failures or within[index]:
             table.append(EpisodeLosses(episode, flows, _measure_services(within[index])))
-    return table if any(column.flows or column.services for column in table) else []
+    has_rows = any(column.flows or column.services for column in table)
+    return table if has_rows and (view.turns or len(table) > 1) else []
 
 
 def _list_accepted_requests(limits: Iterable[AvailabilityChecker]) -> set[tuple[str, Instant]]:
