@@ -91,6 +91,10 @@ def check_missing_deadline(scenario: Document, run: Run, random: Random) -> Iter
             ]
     results = _rerun(scenario, run, pairs).expectations if pairs else []
     for without, within in zip(results[::2], results[1::2], strict=True):
+        # No single `within` ends all turns together: a later turn's deadline lies past the end.
+        is_past_end = within.partial and within.message.startswith("without ")
+        if is_past_end and without.verdict != "pass":
+            continue
         if (without.verdict, without.measured) != (within.verdict, within.measured):
             yield (
                 f"{without.name} gives {without.verdict} ({without.message}) without a deadline, "
@@ -176,6 +180,8 @@ def _reduce_to_single_event(scenario: Document, run: Run) -> tuple[Document, Run
     `spread` and `placement` gets two minutes from that event, or from its offset.
     """
     event = {key: value for key, value in scenario["events"][0].items() if key != "for"}
+    if str(event.get("crash")).startswith("each("):  # Turns are several events with `for`.
+        event["crash"] = "w1"
     expect = []
     for entry in scenario["expect"]:
         if entry.keys() & LASTING_KINDS:
@@ -253,6 +259,8 @@ def check_budget(scenario: Document, run: Run, random: Random) -> Iterator[str]:
 def compare_budgets(scenario: Document) -> Iterator[str]:
     """Yield a message for each budget that fails with `EVENT..end`."""
     event = scenario["events"][0]
+    if str(event.get("crash")).startswith("each("):  # Several turns would be several events.
+        event = event | {"crash": "each(w1)"}
     pairs = [
         _retime(entry, f"{entry['name']} {during}", during=during)
         for entry in scenario["expect"]
