@@ -21,7 +21,7 @@ from simswarm.audits.assumptions import (
 from simswarm.audits.checks.acceptance import find_acceptance_reason
 from simswarm.audits.checks.doubtful_pins import describe_doubtful_pins
 from simswarm.audits.checks.findings import Finding, Key
-from simswarm.audits.checks.host_names import describe_ambiguous_hosts
+from simswarm.audits.checks.host_names import describe_ambiguous_hosts, describe_foreign_hosts
 from simswarm.audits.checks.limitations import explain_limitation
 from simswarm.audits.checks.reachability import (
     describe_doubtful_routes,
@@ -175,12 +175,13 @@ class _AuditState:
     def _list_suspicions(self) -> tuple[str, ...]:
         """Return a note for each setting that may be a mistake. None affects the verdict."""
         setup = self.results.setup
-        findings = self.results.findings
+        findings = (self.comparison or Comparison(self.results.findings)).merge_findings()
         unreachable = [service for check, service in findings if check == "unreachable"]
         return (
             *list_separate_files_assumptions(setup),
             *describe_unpinned_jobs(setup, self.results.audit_input),
             *describe_doubtful_routes(setup, unreachable),
+            *describe_foreign_hosts(setup, unreachable),
             *describe_ambiguous_hosts(setup),
         )
 

@@ -12,7 +12,12 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from simswarm.docker.compose.variables import find_variable_uses, interpolate, list_unset_variables
+from simswarm.docker.compose.variables import (
+    find_variable_uses,
+    interpolate,
+    list_unset_variables,
+    replace_unset_variables,
+)
 from simswarm.scenario.host_names import (
     find_host_mentions,
     is_address_key,
@@ -53,7 +58,7 @@ def find_empty_addresses(
     variables: dict[str, dict[str, str]] = {}
     commands: dict[str, dict[str, str]] = {}
     for content in contents:
-        for name, service in content.get("services", {}).items():
+        for name, service in _list_services(content):
             variables.setdefault(name, {}).update(_read_environment(service, values))
             commands.setdefault(name, {}).update(_read_commands(service))
     found = {
@@ -69,6 +74,13 @@ def find_lacking_host(name: str, template: str, values: Values) -> str | None:
     return addresses[0].variable if addresses else None
 
 
+def _list_services(content: Mapping[str, Any]) -> list[tuple[str, Mapping[str, Any]]]:
+    """Return the services of a file, except where an unset variable stands for a whole section."""
+    services = content.get("services")
+    entries = services.items() if isinstance(services, Mapping) else ()
+    return [(name, service) for name, service in entries if isinstance(service, Mapping)]
+
+
 def _read_environment(service: Mapping[str, Any], values: Values) -> Iterator[tuple[str, str]]:
     """Yield the name and the uninterpolated value of each of a service's variables."""
     written = service.get("environment") or {}
@@ -78,7 +90,8 @@ def _read_environment(service: Mapping[str, Any], values: Values) -> Iterator[tu
     for name, value in written.items():
         is_valid = re.fullmatch(r"[A-Za-z_]\w*", str(name), re.ASCII) is not None
         # Docker takes the value of an empty variable from the variable of the same name.
-        is_filled = not interpolate(str(value), values.known) and name in values.known
+        text = replace_unset_variables(str(value), values.known, lambda _: "")
+        is_filled = not interpolate(text, values.known) and name in values.known
         if is_valid and (value is None or is_filled):
             yield name, f"${{{name}}}"
         elif value is not None:

@@ -5,7 +5,7 @@ A run never guesses: it is undecided until the scenario states these routes.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
 from simswarm.scenario.entry_points import Backends
@@ -27,7 +27,10 @@ class GuessedRoutes(NamedTuple):
 
 
 def guess_routes(
-    scenario: Scenario, list_flows: Callable[[Backends], Sequence[Flow]], calls: GuessedCalls
+    scenario: Scenario,
+    list_flows: Callable[[Backends], Sequence[Flow]],
+    calls: GuessedCalls,
+    exempt: Collection[str] = (),
 ) -> GuessedRoutes:
     """Guess routes until no request ends at a proxy that seems to have further ones.
 
@@ -35,8 +38,9 @@ def guess_routes(
         scenario: The scenario.
         list_flows: Returns the flows of clients, given the backends that are guessed so far.
         calls: The calls that are guessed for other reasons.
+        exempt: The proxies that get no guessed route.
     """
-    backends: Backends = {}
+    backends: Backends = dict.fromkeys(exempt, ())
     if not scenario.traffic:
         # A flow through a proxy counts as knowing its routes, although it may have further ones.
         addressed = [

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from simswarm.audits.checks.deploy import DeployWeakness
-from simswarm.audits.checks.reachability import is_on_external_network, list_call_assumptions
+from simswarm.audits.checks.reachability import list_call_assumptions
+from simswarm.audits.experiments.probe import Probe, build_placeholder
 from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.experiments.transition import Transition
 from simswarm.audits.experiments.weakness import Weakness
@@ -15,7 +16,9 @@ from simswarm.scenario.host_names import CONFIGURATION, Mention
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.programs.inference import find_used_hosts
 from simswarm.scenario.programs.reachability import find_required_hosts, find_unknown_hosts
+from simswarm.scenario.programs.routes import list_guard_mentions
 from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.swarm.base.words import join_names
 from simswarm.swarm.model.networks import extract_service_name
 
 _DECLARE_CALLS = "if that is intended, list the real calls under applications.SERVICE.calls"
@@ -44,8 +47,61 @@ def list_unknown_hosts(audit_input: AuditInput) -> Iterator[tuple[KnownService, 
     for caller in services:
         if _get_declared_hosts(audit_input, caller) is None:
             for mention in find_unknown_hosts(caller, services):
-                if mention.host.lower() not in nodes:
+                is_omitted = extract_service_name(mention.host) in audit_input.omitted_names
+                if mention.host.lower() not in nodes and not is_omitted:
                     yield caller, mention
+
+
+def _list_unknown_proxy_hosts(audit_input: AuditInput) -> list[tuple[KnownService, Mention]]:
+    """Return each proxy with an upstream or a guard that names no service."""
+    unknown = list_unknown_hosts(audit_input)
+    return [(proxy, mention) for proxy, mention in unknown if mention.place == CONFIGURATION]
+
+
+def _may_reach_other_stacks(service: KnownService) -> bool:
+    """Return True if a service has a network that seems to be meant for other stacks too."""
+    networks = service.declared_networks
+    return any(network.external or network.name or network.attachable for network in networks)
+
+
+def _report_unknown_host(proxy: KnownService, mention: Mention) -> Weakness:
+    return Weakness(
+        "unreachable",
+        f"{proxy.name} can't reach {mention.host}, so every call fails",
+        f"no service or alias has that name ({mention.evidence})",
+        assumptions=list_call_assumptions(proxy, mention.host, is_declared=False),
+        subjects=(mention.host,),
+    )
+
+
+def list_unknown_host_probes(setup: Setup) -> Iterator[Probe]:
+    """Yield a probe for each host of a proxy that neither its stack nor another one provides."""
+    for proxy, mention in _list_unknown_proxy_hosts(setup.audit_input):
+        if _may_reach_other_stacks(proxy):
+            continue
+        name, event = build_placeholder(mention.host)
+        expectation = {"availability": {"service": proxy.name, "max_downtime": "0s"}}
+        yield Probe(
+            service=proxy.name,
+            description=f"the calls of {proxy.name} to {mention.host}",
+            weakness=_report_unknown_host(proxy, mention)._replace(expectation=expectation),
+            fix_description="correct the name, or audit the stack of that service too",
+            events=(event,),
+            applications={proxy.name: {"calls": [name], "resolve": "always"}},
+        )
+
+
+def describe_foreign_hosts(setup: Setup, reported: Collection[str | None]) -> Iterator[str]:
+    """Yield a note for each host of a proxy that only another stack can provide.
+
+    `reported` are the services that have an `unreachable` finding.
+    """
+    for proxy, mention in _list_unknown_proxy_hosts(setup.audit_input):
+        if _may_reach_other_stacks(proxy) and proxy.name not in reported:
+            yield (
+                f"assumed that another stack has a service {mention.host}: {proxy.name} needs it, "
+                "but no audited service has that name; correct the name, or audit that stack too"
+            )
 
 
 def describe_ambiguous_hosts(setup: Setup) -> Iterator[str]:
@@ -79,11 +135,12 @@ def _find_broken_calls(
         before = services.by_name.get(caller.name if change is None else change.before.name)
         if before is None:
             continue
+        guards = list_guard_mentions(before, services, services)
         # The new settings come first: if the old version resolved them, the name itself is gone.
         calls = (
             _BrokenCall(caller, mention if is_unchanged else unknown, callee, is_unchanged)
             for spec, is_unchanged in ((caller.spec, True), (before.spec, False))
-            for mention in find_used_hosts(before, spec, services)
+            for mention in (*find_used_hosts(before, spec, services), *guards)
             if mention.setting == unknown.setting
             for callee in services.resolve_from_caller(mention.host, before)
         )
@@ -117,15 +174,44 @@ def check_lost_hosts(
         advice = f"use the new name, or keep {mention.host} as a network alias"
         weaknesses.append(DeployWeakness(caller.name, weakness, advice))
     for proxy, mention in _find_misspelled_upstreams(old, new, transition):
-        weakness = Weakness(
-            "unreachable",
-            f"{proxy.name} can't reach {mention.host}, so every call fails",
-            f"no service or alias has that name ({mention.evidence})",
-            assumptions=list_call_assumptions(proxy, mention.host, is_declared=False),
-            subjects=(mention.host,),
-        )
+        weakness = _report_unknown_host(proxy, mention)
         weaknesses.append(DeployWeakness(proxy.name, weakness, "correct the name"))
+    weaknesses += _check_guessed_callees(transition)
     return weaknesses, unchecked
+
+
+def _check_guessed_callees(transition: Transition) -> Iterator[DeployWeakness]:
+    """Yield a weakness for each guessed callee of the old version that is now out of reach.
+
+    Only services on a common network are guessed, so the new version's guess silently omits it.
+    """
+    services = transition.new.services.by_name
+    new_names = {change.before.name: name for name, change in transition.changes.items()}
+    for name, change in transition.changes.items():
+        still_guessed = {guess.is_route for guess in change.after.guesses}
+        for guess in change.before.guesses:
+            callees = [new_names[callee] for callee in guess.callees if callee in new_names]
+            lost = [
+                callee for callee in callees if not services[name].shares_network(services[callee])
+            ]
+            if not lost or guess.is_route not in still_guessed:
+                continue
+            weakness = Weakness(
+                "unreachable",
+                f"{name} can't reach {', '.join(lost)}, so every call fails",
+                f"the services no longer share a network, and {name} is assumed to need "
+                f"{join_names(lost)}, because {guess.reason}",
+                ("networks",),
+                assumptions=list_call_assumptions(services[name], lost[0], is_declared=False),
+                subjects=tuple(lost),
+            )
+            advice = f"attach the services to a common network; {_DECLARE_CALLS}"
+            yield DeployWeakness(name, weakness, advice)
+
+
+def _list_proxy_hosts(proxy: KnownService, services: Services) -> set[str]:
+    guards = list_guard_mentions(proxy, services, services)
+    return {mention.host for mention in (*services.list_upstream_mentions(proxy), *guards)}
 
 
 def _find_misspelled_upstreams(
@@ -136,15 +222,15 @@ def _find_misspelled_upstreams(
     On an external network, it may be a further site from another stack, unless it replaces a site.
     """
     old_services, new_services = Services(old.scenario), Services(new.scenario)
-    for proxy, mention in list_unknown_hosts(new):
+    for proxy, mention in _list_unknown_proxy_hosts(new):
         change = transition.changes.get(proxy.name)
-        if mention.place != CONFIGURATION or change is None:
+        if change is None:
             continue
         before = old_services.by_name[change.before.name]
-        old_hosts = {item.host for item in old_services.list_upstream_mentions(before)}
-        new_hosts = {item.host for item in new_services.list_upstream_mentions(proxy)}
+        old_hosts = _list_proxy_hosts(before, old_services)
+        new_hosts = _list_proxy_hosts(proxy, new_services)
         has_lost_site = any(map(old_services.find_by_name_or_alias, old_hosts - new_hosts))
-        if mention.host not in old_hosts and (has_lost_site or not is_on_external_network(proxy)):
+        if mention.host not in old_hosts and (has_lost_site or not proxy.is_on_external_network):
             yield proxy, mention
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from simswarm.audits.checks.host_names import list_unknown_host_probes
 from simswarm.audits.checks.kept_addresses import list_kept_address_probes
 from simswarm.audits.checks.manager_access import list_manager_probes
 from simswarm.audits.checks.reachability import list_reachability_probes
@@ -15,6 +16,7 @@ def list_probes(setup: Setup) -> list[Probe]:
     """Return a probe for each suspected weakness. A sound stack has none."""
     return [
         *list_reachability_probes(setup, setup.services),
+        *list_unknown_host_probes(setup),
         *list_manager_probes(setup, setup.services),
         *list_kept_address_probes(setup),
         *list_shutdown_probes(setup),

@@ -10,6 +10,7 @@ from simswarm.audits.experiments.observation import FAULT
 from simswarm.audits.experiments.weakness import Weakness
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import Duration, format_duration
+from simswarm.swarm.model.networks import extract_service_name
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,3 +48,12 @@ class Probe:
         first, *others = ({"at": format_duration(start), **event} for event in self.events)
         end = {"at": format_duration(start + self.duration), "note": "the experiment ends"}
         return [{"id": FAULT, **first}, *others, *([end] if self.duration else [])]
+
+
+def build_placeholder(host: str) -> tuple[str, JsonObject]:
+    """Return a name to call instead of a host that no service has, and the event that creates it.
+
+    A scenario can only call services. Without tasks, the name still doesn't resolve.
+    """
+    name = extract_service_name(host).partition(".")[0]
+    return name, {"docker": f"service create --detach --replicas 0 --name {name} placeholder"}

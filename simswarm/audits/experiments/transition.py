@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from simswarm.audits.experiments.expectations import expect_availability, expect_data_kept
 from simswarm.audits.experiments.kinds import Deploy
 from simswarm.audits.experiments.observation import FAULT, Job
+from simswarm.audits.experiments.probe import build_placeholder
 from simswarm.audits.experiments.scenarios import build_scenario
 from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.experiments.shared_cluster import share_cluster
@@ -37,7 +38,6 @@ from simswarm.swarm.base.time import SECOND, format_duration
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.constraints import parse
 from simswarm.swarm.model.image_names import repository
-from simswarm.swarm.model.networks import extract_service_name
 
 
 @dataclass(frozen=True)
@@ -147,11 +147,8 @@ class Transition:
         if dropped := self._list_dropped_services():
             events.append({"at": format_duration(self.old.first_event_time), "remove": dropped})
         if not self.old.services.find_by_name_or_alias(host):
-            # A scenario can only call services. Without tasks, the name still doesn't resolve.
-            name = extract_service_name(host).partition(".")[0]
-            command = f"service create --detach --replicas 0 --name {name} placeholder"
-            events.append({"at": format_duration(self.old.first_event_time), "docker": command})
-            host = name
+            host, event = build_placeholder(host)
+            events.append({"at": format_duration(self.old.first_event_time), **event})
         applications: JsonObject = {
             name: {"calls": []} for name in (*self.old.profiles, *self.new.profiles)
         }

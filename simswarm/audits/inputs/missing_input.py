@@ -6,11 +6,12 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from simswarm.docker.compose.loader import FileKind
+from simswarm.scenario.empty_addresses import EmptyAddress
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.secrets_configs import MissingFile
 from simswarm.scenario.unset_variables import Effect, Keys, UnsetVariable
@@ -37,6 +38,8 @@ class MissingInput:
     files: Sequence[MissingFile] = ()
     dotenv: Path | None = None
     """A `.env` file next to the stack. Like `docker stack deploy`, the audit doesn't read it."""
+    empty_addresses: Mapping[str, Sequence[EmptyAddress]] = field(default_factory=dict)
+    """The addresses of each service that have no host, or a placeholder for it."""
 
     def find_variable_blocking_fix(self, services: Collection[str]) -> str | None:
         """Return an unset variable without which a change to `services` can't be trusted.
@@ -98,6 +101,7 @@ def collect_missing_input(stacks: Sequence[LoadedStack]) -> MissingInput:
         variables,
         [file for stack in stacks for file in stack.missing_files],
         next(filter(os.path.isfile, candidates), None),
+        {name: found for stack in stacks for name, found in stack.empty_addresses.items()},
     )
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from functools import partial
 
 from simswarm.audits.inputs.audit_input import AuditInput
+from simswarm.audits.services.guesses import Guess, infer_with_guesses
 from simswarm.audits.services.routes import (
     Route,
     find_routes,
@@ -15,14 +15,12 @@ from simswarm.audits.services.routes import (
     is_proxied,
 )
 from simswarm.audits.services.sites import Site, find_sites
-from simswarm.scenario.entry_points import has_proxy_labels, list_client_flows
+from simswarm.scenario.entry_points import has_proxy_labels
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
 from simswarm.scenario.one_shots import may_run_once
 from simswarm.scenario.programs.containers import has_health_check
 from simswarm.scenario.programs.quorums import find_quorums
-from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.storage import Storage
-from simswarm.scenario.route_guesses import guess_routes
 from simswarm.scenario.safe_changes import Safety, assess_safety
 from simswarm.swarm.model.constraints import satisfies
 from simswarm.swarm.model.specs import (
@@ -59,8 +57,8 @@ class Profile:
     """True if the image's volumes and health check were read from the local engine."""
     is_start_time_known: bool
     has_proxy_labels: bool
-    guessed_backends: tuple[str, ...]
-    """The services to which it is assumed to pass requests, as a proxy with unknown routes."""
+    guesses: tuple[Guess, ...]
+    """What it is assumed to need, if it has unknown routes or empty addresses."""
 
     @property
     def name(self) -> str:
@@ -153,9 +151,7 @@ class Profile:
 def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     """Return the profile of each service, by its name."""
     scenario = audit_input.scenario
-    guessed, inferred = guess_routes(
-        scenario, partial(list_client_flows, scenario, Services(scenario)), calls={}
-    )
+    inferred, guesses = infer_with_guesses(audit_input)
     services = inferred.services
     routes = find_routes(inferred)
     sites = find_sites(inferred)
@@ -187,6 +183,6 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             is_image_inspected=audit_input.inspected_images.get(container.image, False),
             is_start_time_known=image.listen is not None,
             has_proxy_labels=has_proxy_labels(service),
-            guessed_backends=tuple(guessed.get(spec.name, ())),
+            guesses=tuple(guesses[spec.name]),
         )
     return by_name

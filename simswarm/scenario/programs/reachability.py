@@ -21,6 +21,7 @@ from simswarm.scenario.programs.inference import (
     find_service_references,
     find_used_hosts,
 )
+from simswarm.scenario.programs.routes import list_guard_mentions, list_unknown_guards
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.networks import extract_service_name
@@ -33,12 +34,14 @@ _NO_SERVICE_NAME = re.compile(r"localhost|true|false|yes|no|on|off|none|null|aut
 
 def find_unreachable_hosts(caller: KnownService, services: Services) -> Iterator[Mention]:
     """Yield each reference to a service that the caller needs, but whose name it can't resolve."""
-    if _may_resolve_any_name(caller):
+    if caller.may_resolve_any_name:
         return
     mentions = list(find_used_hosts(caller, caller.spec, services))
+    guards = list_guard_mentions(caller, services, services)
+    mentions += [guard for guard in guards if services.find_by_name_or_alias(guard.host)]
     # One member of a list of hosts is usually enough.
     working_settings = {
-        mention.setting for mention in mentions if _can_resolve(caller, mention.host, services)
+        mention.setting for mention in mentions if services.can_resolve(mention.host, caller)
     }
     for mention in mentions:
         if (
@@ -58,8 +61,10 @@ def find_required_hosts(caller: KnownService, services: Services) -> Iterator[Me
 
 def find_unknown_hosts(caller: KnownService, services: Services) -> Iterator[Mention]:
     """Yield each single-label host that the caller needs, but that is the name of no service."""
-    container = caller.spec.task.container
-    if _may_resolve_any_name(caller) or find_known_image(container.image).calls_nothing:
+    if caller.may_resolve_any_name:
+        return
+    yield from list_unknown_guards(caller, services, services)
+    if find_known_image(caller.spec.task.container.image).calls_nothing:
         return
     known_settings = {mention.setting for mention in find_service_references(caller.spec, services)}
     for mention in find_hosts(caller.spec, services):
@@ -67,26 +72,9 @@ def find_unknown_hosts(caller: KnownService, services: Services) -> Iterator[Men
             mention.setting not in known_settings
             and (mention.is_redacted or not _NO_SERVICE_NAME.fullmatch(mention.host))
             and _is_required_address(caller, mention, services)
-            and not _can_resolve(caller, mention.host, services)
+            and not services.can_resolve(mention.host, caller)
         ):
             yield mention
-
-
-def _may_resolve_any_name(caller: KnownService) -> bool:
-    """Return True if names are resolved outside the swarm, where any name may exist."""
-    return not caller.names or bool(caller.spec.task.container.options.dns_search)
-
-
-def _can_resolve(caller: KnownService, host: str, services: Services) -> bool:
-    if services.resolve_from_caller(host, caller) or caller in services.find_by_name_or_alias(host):
-        return True
-    extra_hosts = (line.split()[-1] for line in caller.spec.task.container.options.hosts)
-    hostnames = (
-        service.spec.task.container.hostname
-        for service in services
-        if service.shares_network(caller)
-    )
-    return host.lower() in map(str.lower, (*extra_hosts, *hostnames))
 
 
 def _is_required_address(caller: KnownService, mention: Mention, services: Services) -> bool:

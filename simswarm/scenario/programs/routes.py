@@ -8,11 +8,13 @@ backend. A guard is a service that the proxy asks before it passes a request on,
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from simswarm.scenario.host_names import CONFIGURATION, Mention
 from simswarm.scenario.programs import proxies
 from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.traefik.definitions import has_unknown_part
 from simswarm.scenario.programs.traefik.routers import list_auth_addresses
 from simswarm.scenario.programs.traefik.settings import read_provider
 from simswarm.scenario.proxy_configs.pools import parse_host
@@ -25,6 +27,7 @@ _PROXY_NAME = re.compile(
 )
 _CONFIGURING_COMMAND = re.compile(r"\.conf|\.cfg|caddyfile|\.json|reverse-proxy|nginx\b.* -c ")
 """Matches a lowercase command that writes a configuration, or selects one."""
+_SERVICE_NAME = re.compile(r"(?!localhost$)(tasks\.)?[a-z][\w-]*")
 _CADDY_DIRECTIVE = re.compile(r"(caddy(?:_[0-9]+)?)\.(?:.+\.)?(?:[0-9]+_)?([a-z_]+?)(?:_[0-9]+)?")
 """A label of caddy-docker-proxy, with its block and its last directive. Numbers only sort them."""
 
@@ -79,22 +82,64 @@ def has_unknown_routes(service: KnownService, services: Services) -> bool:
 
 def list_guard_hosts(proxy: KnownService, backend: KnownService, services: Services) -> list[str]:
     """Return the names of the services that a proxy asks before it uses its route to a backend."""
+    hosts = (
+        host
+        for spec in backend.versions
+        for host in _list_auth_hosts(proxy, backend, spec, services)
+        # Calls apply to the entire run, so an update adds none to a service created later.
+        if any(
+            spec is backend.spec or guard.created <= backend.created
+            for guard in services.find_by_name_or_alias(host)
+        )
+    )
+    return list(dict.fromkeys(hosts))
+
+
+def list_guard_mentions(
+    proxy: KnownService, backends: Iterable[KnownService], services: Services
+) -> list[Mention]:
+    """Return the guards of a proxy's routes to some backends, in the form of its upstreams.
+
+    These are the hosts that only a service can provide, whether or not one has that name.
+    """
+    hosts = dict.fromkeys(
+        host
+        for backend in backends
+        if backend.shares_network(proxy)
+        for host in _list_auth_hosts(proxy, backend, backend.spec, services)
+        if _SERVICE_NAME.fullmatch(host) and not has_unknown_part(host)
+    )
+    return [
+        Mention(host, CONFIGURATION, f"the authentication host {host}", f"guard {host}")
+        for host in hosts
+    ]
+
+
+def list_unknown_guards(
+    proxy: KnownService, backends: Iterable[KnownService], services: Services
+) -> list[Mention]:
+    """Return the guards of a proxy's routes to some backends whose names nothing provides."""
+    return [
+        guard
+        for guard in list_guard_mentions(proxy, backends, services)
+        if not services.find_by_name_or_alias(guard.host)
+        and not (proxy.may_resolve_any_name or services.can_resolve(guard.host, proxy))
+    ]
+
+
+def _list_auth_hosts(
+    proxy: KnownService, backend: KnownService, spec: ServiceSpec, services: Services
+) -> list[str]:
+    """Return the hosts that a proxy asks before it passes a request to a version of a backend."""
     if not proxies.find_routing_label(proxy, backend):
         return []
-    is_traefik = proxies.detect_proxy_program(proxy) == "traefik"
-    list_addresses = list_auth_addresses if is_traefik else _list_caddy_auth_addresses
     everyone = [service.spec for service in services]
-    hosts = []
-    for spec in backend.versions:
-        for address in list_addresses(spec, everyone):
-            host = services.translate_host(parse_host(address), proxy)
-            # Calls apply to the entire run, so an update adds none to a service created later.
-            if any(
-                spec is backend.spec or guard.created <= backend.created
-                for guard in services.find_by_name_or_alias(host)
-            ):
-                hosts.append(host)
-    return list(dict.fromkeys(hosts))
+    if proxies.detect_proxy_program(proxy) == "traefik":
+        provider = read_provider(proxy.spec.task.container, proxy.configs)
+        addresses = list_auth_addresses(spec, everyone, provider.entry_point_middlewares)
+    else:
+        addresses = _list_caddy_auth_addresses(spec, everyone)
+    return [services.translate_host(parse_host(address), proxy) for address in addresses]
 
 
 def _list_caddy_auth_addresses(spec: ServiceSpec, everyone: Sequence[ServiceSpec]) -> list[str]:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from simswarm.scenario.model.applications import Call
-from simswarm.scenario.programs.routes import Route, list_guard_hosts
+from simswarm.scenario.programs.routes import Route, list_guard_hosts, list_unknown_guards
 from simswarm.scenario.programs.services import KnownService, Services
 
 
@@ -64,5 +64,9 @@ def plan_sites(
             for host in list_guard_hosts(proxy, backend, services)
             if called.isdisjoint(services.find_by_name_or_alias(host))
         )
+        # The calls to these fail. On an external network, another stack may have the name.
+        if written is None and not proxy.is_on_external_network:
+            unknown = list_unknown_guards(proxy, backends, services)
+            guard_hosts |= dict.fromkeys(guard.host for guard in unknown)
         sites[to] = Site(own_calls, tuple(Call(to=host) for host in guard_hosts), upstreams[to])
     return sites

@@ -59,19 +59,52 @@ def test_a_proxy_behind_traefik_needs_its_upstreams(tmp_path):
 
 @pytest.mark.parametrize("address", ["http://login:4181", "http://tasks.login/verify"])
 def test_only_the_sites_that_use_forwardauth_need_its_service(tmp_path, address):
-    def site(name, *labels):
-        port = f"traefik.http.services.{name}.loadbalancer.server.port=80"
-        rule = f"traefik.http.routers.{name}.rule=Host(`{name}.example`)"
-        return APP | {"deploy": {"labels": [port, rule, *labels]}}
-
     services = {
         "traefik": TRAEFIK,
         "login": APP,
-        "blog": site("blog", f"traefik.http.middlewares.sso.forwardauth.address={address}"),
-        "admin": site("admin", "traefik.http.routers.admin.middlewares=sso"),
+        "blog": build_site("blog", f"traefik.http.middlewares.sso.forwardauth.address={address}"),
+        "admin": build_site("admin", "traefik.http.routers.admin.middlewares=sso"),
     }
     result = run(tmp_path, services, ["blog", "admin"], stopped=["login"])
     assert list_verdicts(result) == ["pass", "fail"]
+
+
+def build_site(name, *labels):
+    port = f"traefik.http.services.{name}.loadbalancer.server.port=80"
+    rule = f"traefik.http.routers.{name}.rule=Host(`{name}.example`)"
+    return APP | {"deploy": {"labels": [port, rule, *labels]}}
+
+
+def test_a_site_fails_if_its_forwardauth_names_no_service(tmp_path):
+    labels = (
+        "traefik.http.routers.admin.middlewares=sso",
+        "traefik.http.middlewares.sso.forwardauth.address=http://lgoin:4181",
+    )
+    services = {
+        "traefik": TRAEFIK,
+        "blog": build_site("blog"),
+        "admin": build_site("admin", *labels),
+    }
+    assert list_verdicts(run(tmp_path, services, ["blog", "admin"])) == ["pass", "fail"]
+
+
+def test_the_sites_of_an_entry_point_need_its_forwardauth_service(tmp_path):
+    flags = [
+        "--providers.swarm",
+        "--entrypoints.open.address=:80",
+        "--entrypoints.inner.address=:81",
+        "--entrypoints.inner.http.middlewares=sso@swarm",
+    ]
+    sso = "traefik.http.middlewares.sso.forwardauth.address=http://login:4181"
+    services = {
+        "traefik": TRAEFIK | {"command": flags},
+        "login": APP,
+        "blog": build_site("blog", "traefik.http.routers.blog.entrypoints=open", sso),
+        "admin": build_site("admin", "traefik.http.routers.admin.entrypoints=inner"),
+        "wiki": build_site("wiki"),
+    }
+    result = run(tmp_path, services, ["blog", "admin", "wiki"], stopped=["login"])
+    assert list_verdicts(result) == ["pass", "fail", "fail"]
 
 
 def test_requests_that_end_at_a_proxy_with_unknown_routes_decide_nothing(tmp_path):

@@ -6,8 +6,9 @@ import pytest
 
 from simswarm.scenario.programs.traefik.failover import read_failover
 from simswarm.scenario.programs.traefik.routers import list_auth_addresses
-from simswarm.scenario.programs.traefik.settings import read_provider
+from simswarm.scenario.programs.traefik.settings import extract_provider_options, read_provider
 from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.model.secrets_configs import Reference
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 
 
@@ -37,6 +38,19 @@ def test_every_forwardauth_of_a_router_that_serves_requests_is_listed() -> None:
     )
     expected = ["http://sso:4181", "http://bouncer/check", "http://own"]
     assert list_auth_addresses(app, [shared, app]) == expected
+
+
+@pytest.mark.parametrize("is_excerpt", [False, True])
+def test_the_middlewares_of_an_entry_point_are_read_from_a_file(is_excerpt: bool) -> None:
+    path = "/etc/traefik/traefik.yml"
+    content = b"providers: {swarm: {}}\nentryPoints: {web: {http: {middlewares: [a@swarm, b]}}}"
+    excerpt = extract_provider_options(path, content)
+    assert excerpt is not None
+    container = ContainerSpec(
+        image="traefik:3", configs=(Reference(id="", name="static", file=path),)
+    )
+    provider = read_provider(container, {"static": excerpt if is_excerpt else content})
+    assert provider.entry_point_middlewares == (("web", "a@swarm,b"),)
 
 
 @pytest.mark.parametrize(

@@ -59,17 +59,25 @@ def join_labels(provider: Provider, specs: Iterable[ServiceSpec]) -> RouterTable
     return RouterTable(provider, (Source(read_definitions(spec)) for spec in specs))
 
 
-def list_auth_addresses(spec: ServiceSpec, everyone: Sequence[ServiceSpec]) -> list[str]:
+def list_auth_addresses(
+    spec: ServiceSpec,
+    everyone: Sequence[ServiceSpec],
+    entry_point_middlewares: tuple[tuple[str, str], ...] = (),
+) -> list[str]:
     """Return the addresses of the `forwardauth` middlewares that a service's requests pass.
 
-    The labels of `everyone` may define these middlewares.
+    The labels of `everyone` may define these middlewares. `entry_point_middlewares` is that of
+    the proxy's `Provider`.
     """
     own = read_definitions(spec)
-    if not any("middlewares" in settings for settings in own.settings.values()):
+    has_middlewares = any("middlewares" in settings for settings in own.settings.values())
+    if not (has_middlewares or entry_point_middlewares):
         return []
+    table = join_labels(Provider(entry_point_middlewares=entry_point_middlewares), everyone)
+    groups = (table.list_entry_point_middlewares(own), *table.list_serving_routers(own))
     addresses = (
         middleware["forwardauth.address"]
-        for middlewares in join_labels(Provider(), everyone).list_serving_routers(own)
+        for middlewares in groups
         for middleware in middlewares
         if "forwardauth.address" in middleware
     )

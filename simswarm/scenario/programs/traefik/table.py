@@ -98,6 +98,20 @@ class RouterTable:
             if router.key.protocol == "http" and not self._is_redirect(router)
         ]
 
+    def list_entry_point_middlewares(self, service: Definitions) -> list[Settings]:
+        """Return the middlewares that entry points add to the routers that serve a service."""
+        default = Router(Key("http", Kind.ROUTER, service.service), service)
+        found = []
+        for router in _list_own_routers(service) or [default]:
+            if router.key.protocol != "http" or self._is_redirect(router):
+                continue
+            wanted = split_names(router.settings.get("entrypoints", ""))
+            for entry_point, names in self.provider.entry_point_middlewares:
+                if entry_point in wanted or not wanted:
+                    keys = self._expand_chains(names, router)
+                    found += [self._find_settings(key, router) for key in keys]
+        return found
+
     def list_contributors(self, service: Definitions) -> list[str]:
         """Return the services that define a name on which the route to a service depends."""
         keys = []
@@ -151,8 +165,11 @@ class RouterTable:
 
     def _list_middlewares(self, router: Router) -> list[Key]:
         """Return a router's middlewares, including those in chains, in their order."""
+        return self._expand_chains(router.settings.get("middlewares", ""), router)
+
+    def _expand_chains(self, names: str, router: Router) -> list[Key]:
         found: dict[Key, None] = {}
-        pending = split_names(router.settings.get("middlewares", ""))[::-1]
+        pending = split_names(names)[::-1]
         while pending:
             key = self._resolve(router.key, Kind.MIDDLEWARE, pending.pop())
             if key not in found:
