@@ -7,6 +7,8 @@ from itertools import pairwise
 import pytest
 
 import simswarm
+from simswarm.hunt.swarm.failures import run_scenario
+from simswarm.hunt.swarm.recovery import CONVERGED, check_recovery, spell_out_turns
 from simswarm.runner.faults.budget import find_outages, keeps_quorum
 from simswarm.runner.faults.expand import expand
 from simswarm.runner.interactive import InteractiveRunner
@@ -199,3 +201,16 @@ def test_turns_and_random_faults_never_take_two_managers_at_once(seed):
             faulty = faulty - managers if record.undone else faulty | managers
             assert len(faulty) <= 1
     assert set(list_nodes(run)) == {"m1", "m2", "m3", "w1"}
+
+
+def test_the_recovery_check_of_a_hunt_repeats_the_same_turns():
+    scenario = load_scenario(build_shared_node("node.role == worker", "node.hostname == w1", 3))
+    outcome = run_scenario(scenario)
+    fixed = spell_out_turns(scenario, outcome)
+    recovery = check_recovery(fixed, outcome.at, [CONVERGED], outcome.services)
+
+    def list_crashes(run):
+        return [(item.t, item.node) for item in run._records if item.kind == "process.crash"]
+
+    assert list_crashes(recovery.outcome.run) == list_crashes(outcome.run)
+    assert recovery.verdicts == {CONVERGED: "pass"}

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 
 from simswarm.hunt.swarm.failures import RunOutcome, run_scenario
 from simswarm.hunt.swarm.simplifications import select_events_until
+from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Event, Expectation, Scenario, actions
 from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant, format_duration
@@ -79,6 +80,7 @@ def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, str]
     if outcome.failure is not None:  # A violated invariant is a finding, and proves nothing here.
         return dict.fromkeys(names, "")
     reasons: dict[str, str] = {}
+    scenario = spell_out_turns(scenario, outcome)
     for delay in (*EARLY_DELAYS, FAULT_FREE_LIMIT):
         recovery = _run_recovery(scenario, services, outcome.at, names, delay, FAULT_FREE_LIMIT)
         reasons |= dict.fromkeys(names, "the run broke off")
@@ -94,13 +96,40 @@ def find_requirements(scenario: Scenario, outcome: RunOutcome) -> dict[str, str]
     return reasons
 
 
+def spell_out_turns(scenario: Scenario, outcome: RunOutcome) -> Scenario:
+    """Return a scenario with the crashes that its `each(…)` has caused in a run, as fixed events.
+
+    With the expectations of recovery, the turns would have other nodes and times.
+    """
+    events = list(scenario.events)
+    for number, turns in outcome.run._turns.items() if outcome.run else ():
+        event = events[number]
+        assert event.crash is not None
+        crashes = [
+            event.model_copy(
+                update={
+                    "id": None if index else event.id,
+                    "at": turn.at,
+                    "after": None,
+                    "when": None,
+                    "crash": event.crash.model_copy(update={"target": (Named(turn.node),)}),
+                }
+            )
+            for index, turn in enumerate(turns)
+        ]
+        if crashes:  # Random targets depend on the index of their event, so none may move.
+            events[number] = crashes[0]
+            events += crashes[1:]
+    return scenario.model_copy(update={"events": tuple(events)})
+
+
 def check_recovery(
     scenario: Scenario, end: Instant, required: Collection[str], services: Collection[str] = ()
 ) -> Recovery:
     """Run a scenario past its end, and return the run that decides whether the swarm recovers.
 
     Args:
-        scenario: The scenario with its random faults.
+        scenario: The scenario with its random faults, from `spell_out_turns`.
         end: The time at which its own run ended, in nanoseconds.
         required: The names of the expectations to check, from `find_requirements`.
         services: The services of its own run. A fault may have prevented the creation of others.

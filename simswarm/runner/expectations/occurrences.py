@@ -62,8 +62,8 @@ class Occurrences:
         if at is None:
             return result
         occurrence = f"occurrence {number} of '{self._id}'"
-        if (turns := times.turns.get(self._id)) is not None and turns.nodes:
-            occurrence = f"without {turns.nodes[number - 1]}"
+        if (turns := times.turns.get(self._id)) is not None and turns.begun:
+            occurrence = f"without {turns.begun[number - 1].node}"
         return replace(
             result,
             message=f"{occurrence}, at {seconds(at)}: {result.message}",

@@ -16,12 +16,18 @@ class Loss(NamedTuple):
     """The services whose outage would hide the loss from those limits."""
 
 
+class Turn(NamedTuple):
+    """The crash of one node."""
+
+    at: Instant
+    node: str
+
+
 @dataclass(slots=True, eq=False)
 class TurnProgress:
     """The turns of an event whose trigger has fired."""
 
-    nodes: list[str] = field(default_factory=list)
-    """The node of each turn so far."""
+    begun: list[Turn] = field(default_factory=list)
     ended_at: Instant | None = None
     """The time at which the last turn was over."""
     hidden: list[Loss] = field(default_factory=list)

@@ -11,7 +11,7 @@ from __future__ import annotations
 from simswarm.runner.faults.budget import CATCH_UP_TIME, find_passing_random_outages
 from simswarm.runner.rest import SLICE, RestWait
 from simswarm.runner.simulation import Simulation
-from simswarm.runner.state.turns import TurnProgress
+from simswarm.runner.state.turns import Turn, TurnProgress
 from simswarm.runner.turns.order import TurnOrder, list_losses_to_see
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
@@ -107,11 +107,11 @@ class TurnTaker:
         node = next((node for node in candidates if not self._must_wait(node, now)), None)
         if node is None:
             return
-        is_first = not self._progress.nodes
+        is_first = not self._progress.begun
         self._turn = _TurnLength(self._simulation, self._event, now, is_first=is_first)
         self._turn.work_limit = self._work_limit
         self._order.take(node)
-        self._progress.nodes.append(node)
+        self._progress.begun.append(Turn(now, node))
         self._simulation.take_turn(self._number, (node,))
 
     def _must_wait(self, node: str, now: Instant) -> bool:
@@ -124,7 +124,7 @@ class TurnTaker:
         )
 
     def _finish(self, now: Instant) -> None:
-        if not self._progress.nodes:  # The event then reports that its target has matched nothing.
+        if not self._progress.begun:  # The event then reports that its target has matched nothing.
             self._simulation.take_turn(self._number, ())
         self._progress.ended_at = now
         self._progress.hidden = self._order.list_hidden_losses()

@@ -16,7 +16,7 @@ def find_missing_turns(run: RunFacts) -> Iterator[UnmetPremise]:
         event = run.scenario.events[number]
         name = format_event_name(event, number)
         if progress.is_under_way:
-            begun = plural(len(progress.nodes), "turn")
+            begun = plural(len(progress.begun), "turn")
             message = f"the run ended after {begun}, before the last one was over; remove `until`"
             yield UnmetPremise(name, "trigger", message, line=event.line)
         for service, accepted in progress.hidden:
