@@ -7,7 +7,7 @@ exists before that occurrence fires, because a verdict can depend on the state b
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Container, Sequence
 from math import inf
 
 from simswarm.runner.expectations.checker import ExpectationChecker, ExpectationResult, seconds
@@ -28,20 +28,33 @@ class Occurrences:
 
     def __init__(self, first: ExpectationChecker, events: Sequence[Event]) -> None:
         self.checkers = [first]
+        self.active = [first]
+        """The checkers that haven't retired, and the last, which hands its state to a successor."""
         self._id = find_starting_event(first.check) or ""
         self.event = next((item for item in events if item.repeats and item.id == self._id), None)
         """The event that starts the expectation, if that event repeats."""
         self.has_announced_failure = False
 
+    def replace_checkers(self, adapt: Callable[[ExpectationChecker], ExpectationChecker]) -> None:
+        """Replace each checker with an adapted one, before the first observation."""
+        self.checkers = [*map(adapt, self.checkers)]
+        self.active = list(self.checkers)
+
     def observe(self, now: Instant) -> None:
-        """Add the next occurrence's checker if the event has fired, and run all checkers."""
+        """Add the next occurrence's checker if the event has fired, and run the active checkers."""
         first = self.checkers[0]
         while len(self.checkers) <= len(first.view.event_times.repetitions.get(self._id, ())):
             id = format_occurrence_id(self._id, len(self.checkers) + 1)
             expectation = _start_at_event(first.expectation, id)
             self.checkers.append(self.checkers[-1].build_successor(expectation))
-        for checker in self.checkers:
+            self.active.append(self.checkers[-1])
+        for checker in self.active:
             checker.observe(now)
+        self.active[:-1] = [checker for checker in self.active[:-1] if not checker.is_retired]
+
+    def is_affected_by_traffic(self, failed_flows: Container[str]) -> bool:
+        """Return True if routing tables, or failed requests of these flows, matter to a checker."""
+        return any(checker.is_affected_by_traffic(failed_flows) for checker in self.active)
 
     def get_required_end_time(self) -> Instant:
         """Return the time until which the run must continue.
