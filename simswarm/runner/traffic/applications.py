@@ -14,6 +14,7 @@ from simswarm.runner.state.quorum import find_quorum_services, has_quorum
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.polling import TaskDiscovery
 from simswarm.runner.traffic.router_table import CurrentRouterTable
+from simswarm.runner.traffic.spec_cache import SpecCache
 from simswarm.scenario.grammar.targets import serialize_target
 from simswarm.scenario.model import applications as model
 from simswarm.scenario.programs.call_plans import plan_calls
@@ -37,6 +38,7 @@ class ServiceDirectory:
             serialize_target(flow.to): flow for flow in inferred.flows if flow.service is None
         }
         self._pollers = {name: inferred.find_poller(name) for name in inferred.applications}
+        self._find_only_port = SpecCache(find_only_port)
 
     def application(self, service: str) -> Application:
         """Return the application model of a service: its calls, timeouts and capacity."""
@@ -92,7 +94,7 @@ class ServiceDirectory:
     def find_labelled_port(self, service: str) -> int | None:
         """Return the port that a service's labels tell a proxy to use, if there is exactly one."""
         facts = self._view.committed.services_by_name.get(service)
-        return None if facts is None else find_only_port(facts.service.spec)
+        return None if facts is None else self._find_only_port(facts.service.spec)
 
     def writes_to_local_disk(self, service: str, task: str) -> bool:
         """Return True if a service has `state: volume`, unless all of its task's data is remote."""
@@ -136,6 +138,7 @@ class ServiceDirectory:
             view=self._view,
             services=self._inferred.services,
             polling=polling,
+            classify=SpecCache(polling.classify),
             proxy=service,
             node=node,
             networks=networks,

@@ -151,6 +151,8 @@ class ServiceDiscovery:
         self.ingress = ingress
         self._names: Records = {}
         self._reverse: Records = {}
+        self._endpoints: dict[tuple[str, str], dict[tuple[ServiceKey, str], None]] = {}
+        """The service and the id of each load balancer's endpoints, keyed by (network, address)."""
         self._open: dict[IngressPort, int] = {}
         """The number of services for which a port is open."""
 
@@ -200,6 +202,8 @@ class ServiceDiscovery:
             protocol: `tcp`, `udp` or `sctp`. Each protocol has its own port numbers.
         """
         for key, binding in reversed(self.services.items()):
+            if not key.ports:
+                continue
             balancer = binding.balancers.get(self.ingress)
             is_published = any(
                 port.published == published and port.protocol == protocol for port in key.ports
@@ -215,13 +219,7 @@ class ServiceDiscovery:
             network: The id of the network.
             address: An IP address on that network.
         """
-        return [
-            id
-            for binding in self.services.values()
-            if network in binding.balancers
-            for id, endpoint_address in binding.balancers[network].endpoints.items()
-            if endpoint_address == address
-        ]
+        return [id for _, id in self._endpoints.get((network, address), {})]
 
     @property
     def names(self) -> list[tuple[str, str]]:
@@ -254,7 +252,9 @@ class ServiceDiscovery:
         is_first = balancer is None
         if balancer is None:
             balancer = binding.balancers[endpoint.network] = LoadBalancer(endpoint.virtual_ip)
+        self._unindex_endpoint(balancer, endpoint)
         balancer.endpoints[endpoint.id] = endpoint.address
+        self._index_endpoint(endpoint)
         balancer.disabled.discard(endpoint.id)
         binding.by_address.setdefault(endpoint.address, set()).add(endpoint.id)
         self._add_backend(balancer, endpoint)
@@ -296,6 +296,7 @@ class ServiceDiscovery:
         if binding is None or balancer is None or endpoint.id not in balancer.endpoints:
             return
         if is_gone:
+            self._unindex_endpoint(balancer, endpoint)
             del balancer.endpoints[endpoint.id]
             balancer.disabled.discard(endpoint.id)
             self._release_aliases(balancer, endpoint)
@@ -314,6 +315,16 @@ class ServiceDiscovery:
             self._remove_service_names(endpoint, is_last=is_last)
         if not binding.balancers:
             del self.services[_build_service_key(endpoint)]
+
+    def _index_endpoint(self, endpoint: Endpoint) -> None:
+        at_address = self._endpoints.setdefault((endpoint.network, endpoint.address), {})
+        at_address[_build_service_key(endpoint), endpoint.id] = None
+
+    def _unindex_endpoint(self, balancer: LoadBalancer, endpoint: Endpoint) -> None:
+        """Forget the address under which a load balancer has an endpoint, if it has it."""
+        if (address := balancer.endpoints.get(endpoint.id)) is not None:
+            at_address = self._endpoints[endpoint.network, address]
+            del at_address[_build_service_key(endpoint), endpoint.id]
 
     # ── the kernel's load balancing ──────────────────────────────────────────────────────────
 

@@ -67,3 +67,24 @@ def test_a_counted_alias_resolves_exactly_while_a_task_has_it(aliases, steps):
             present.discard(number)
         resolved = {alias for alias in "abc" if discovery.resolve("front", alias) == ["10.0.1.2"]}
         assert resolved == {alias for other in present for alias in aliases[other]}
+
+
+@given(
+    st.lists(
+        st.tuples(
+            st.sampled_from(["add", "disable", "remove"]),
+            st.sampled_from(["web", "api"]),
+            st.sampled_from(["10.0.0.5", "10.0.0.6"]),
+            st.sampled_from([8080, 9090]),
+        )
+    )
+)
+def test_the_endpoints_at_an_address_are_those_of_the_load_balancers(steps):
+    discovery = ServiceDiscovery()
+    for action, service, address, port in steps:
+        endpoint = replace(task_of(service, address, "10.0.0.2"), ports=(IngressPort(port, 80),))
+        getattr(discovery, action)(endpoint)
+        balancers = [binding.balancers["ingress"] for binding in discovery.services.values()]
+        entries = [entry for balancer in balancers for entry in balancer.endpoints.items()]
+        expected = sorted(id for id, known in entries if known == address)
+        assert sorted(discovery.endpoints_at("ingress", address)) == expected
