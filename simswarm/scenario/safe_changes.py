@@ -44,6 +44,7 @@ class Risk(Enum):
     HOST_NETWORK = "uses the host's network"
     LIMIT_PER_NODE = "has `max_replicas_per_node`"
     NO_ROOM = "may find no room for another task"
+    START_FIRST = "needs room for a further task in a `start-first` update"
     STICKY_SESSIONS = "has sticky sessions"
     NO_VIRTUAL_IP = "has the endpoint mode `dnsrr`"
     OLD_LABELS = "has the labels of Traefik 1"
@@ -102,6 +103,16 @@ class Safety(NamedTuple):
         # Even with room today, updates would stall as soon as the spare node is gone.
         limit = Risk.HOST_PORT if host_ports(self.spec) else Risk.LIMIT_PER_NODE
         return [*self.list_replica_risks(has_room=True), limit]
+
+    def list_limit_per_node_risks(self, *, has_room: bool) -> list[Risk]:
+        """Return the reasons against a `max_replicas_per_node` that keeps replicas apart."""
+        risks = [Risk.DATA] if self.state is Risk.DATA else []
+        configs = filter(None, (self.spec.update, self.spec.rollback))
+        if any(config.order == UpdateOrder.START_FIRST for config in configs):
+            risks.append(Risk.START_FIRST)
+        if self.spec.task.reservations != Resources() and not has_room:
+            risks.append(Risk.NO_ROOM)
+        return risks
 
     def choose_virtual_ip_label(self, provider: Provider) -> str | Risk:
         """Return the label that makes Traefik use the virtual IP, or the reason against it."""

@@ -130,6 +130,10 @@ def _obey(orders: Sequence[Order], stack: Stack) -> bool:
                     declined.append(name)
                 else:
                     _descend(compose, "services", name, "deploy").update(_parse(order.setting))
+        elif order.kind == "placement":
+            for name in order.services:
+                placement = _descend(compose, "services", name, "deploy", "placement")
+                placement.update(_parse(order.setting))
         elif order.kind == "label":
             for name in order.services:
                 label, value = order.setting.split("=")

@@ -491,6 +491,11 @@ class RunHistory:
 
         That loss is then the reason why the service is down at the time `t`, if it is.
         """
+        replicas = self.list_replicas_lost_together(service, t)
+        return replicas[0] if len(replicas) == 1 else None
+
+    def list_replicas_lost_together(self, service: str, t: Instant) -> list[ContainerSpan]:
+        """Return all replicas of a service, if its latest loss is a node that ran all of them."""
         losses = [
             (gone_at, container)
             for container in self.containers.values()
@@ -500,10 +505,13 @@ class RunHistory:
             if gone_at <= t
         ]
         if not losses:
-            return None
+            return []
         gone_at, latest = max(losses, key=itemgetter(0))
-        desired = [count.desired for count in self.services[service].counts if count.t <= gone_at]
-        return latest if latest.lost_at is not None and desired[-1:] == [1] else None
+        counts = [count.desired for count in self.services[service].counts if count.t <= gone_at]
+        desired = counts[-1] if counts and latest.lost_at is not None else 0
+        lost = [span for _, span in losses if (span.node, span.lost_at) == (latest.node, gone_at)]
+        # During a `start-first` update, a node can run more tasks than are desired.
+        return lost[:desired] if len(lost) >= desired else []
 
     @property
     def leaders(self) -> list[str]:
