@@ -29,7 +29,7 @@ cluster: {managers: 3, workers: 1}
 stack: {services: {web: {image: nginx, deploy: {replicas: 2}}}}
 events: [{id: crash, at: 10s, crash: w1, for: 30s}]
 expect:
-  - {name: comes up, converged: {within: 14s}}
+  - {name: comes up, converged: {after: 0s, within: 14s}}
 seed: 1
 """
 
@@ -69,7 +69,7 @@ def test_a_run_prints_its_whole_report_on_stdout(cli, here):
     assert "1 of 1 expectation passed    simulated" in out
     assert "swarm is up, leader m1" in out
     assert "tiny · 3 managers, 1 worker · network lan · seed 1" in out
-    assert out.count("  note  ") == 1  # 'comes up' passed before the first fault
+    assert "  note  " not in out
     assert re.findall(r" simswarm (.*)", out) == [
         f"view {newest(here).path.relative_to(here)}",
         "run tiny.yaml --seed 1",

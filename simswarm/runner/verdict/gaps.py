@@ -31,6 +31,8 @@ def report_gaps(run: RunFacts) -> Iterator[Remark]:
         if service.name not in short_lived and not is_periodic(service.restart)
     ]
     tested = _find_services_in_requests(scenario, inferred)
+    limits = (entry.availability for entry in scenario.expect if entry.availability)
+    tested.update(limit.service for limit in limits if limit.service and limit.measures_downtime)
     servers = (item.name for item in services if forecast_service(item.spec, scenario).is_server)
     # The calls of a real program are unknown.
     if not run.real_images and (unreached := [name for name in servers if name not in tested]):

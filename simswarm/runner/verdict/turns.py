@@ -25,4 +25,4 @@ def find_missing_turns(run: RunFacts) -> Iterator[UnmetPremise]:
                 f"{join_names(accepted, 'or')} hid the effect; keep them apart with constraints, "
                 f"or accept both, as in unless_down: {format_flow_style([*accepted, service])}"
             )
-            yield UnmetPremise(name, "target", message, line=event.line)
+            yield UnmetPremise(name, "untested", message, line=event.line)

@@ -1,28 +1,43 @@
-"""The note about expectations that passed before the first fault."""
+"""A state from before a fault doesn't pass for a recovery."""
 
 import pytest
 
 import simswarm
 
+CRASH = "{id: e, at: 20s, crash: w1}"
+SCALE = "{id: e, at: 20s, scale: {web: 3}}"
+
 
 @pytest.mark.parametrize(
-    ("event", "settings", "has_note"),
+    ("begin", "events", "expect", "verdict"),
     [
-        ("crash: w1", "{}", True),
-        ("crash: w1", "{after: 1s}", False),
-        ("scale: {web: 2}", "{}", False),
+        ("converged", CRASH, "converged: {within: 2m}", "undecided"),
+        ("converged", SCALE, "converged: {within: 2m}", "undecided"),
+        ("converged", CRASH, "running: {service: web, exactly: 2, within: 5s}", "undecided"),
+        ("converged", CRASH, "{eventually: services.web.running == 2}", "undecided"),
+        ("converged", CRASH, "leader_elected: {within: 5s}", "undecided"),
+        ("converged", CRASH, "converged: {after: 0s}", "pass"),
+        ("converged", CRASH, "converged: {after: e}", "pass"),
+        ("converged", CRASH, "converged: {}, converged: {after: e}", "pass"),
+        ("converged", CRASH, "converged: {}, converged: {service: db, after: e}", "undecided"),
+        ("converged", CRASH, "converged: {within: 15s}, raft: {leader_changes: 0}", "undecided"),
+        ("null", CRASH, "converged: {within: 15s}, raft: {leader_changes: 0}", "pass"),
+        ("null", CRASH, "converged: {within: 2m}, raft: {leader_changes: 0}", "undecided"),
+        ("null", CRASH, "converged: {within: 15s}", "undecided"),
+        ("null", "", "converged: {within: 15s}", "pass"),
     ],
 )
-def test_only_a_pass_before_a_fault_and_without_after_gets_a_note(event, settings, has_note):
+def test_a_deadline_without_after_must_not_pass_before_its_event(begin, events, expect, verdict):
     run = simswarm.run(f"""\
 simswarm: 1
+{"begin: converged" if begin == "converged" else ""}
 cluster: {{managers: 1, workers: 1}}
-stack: {{services: {{web: {{image: nginx}}}}}}
-until: 21s
-events: [{{at: 20s, {event}}}]
-expect: [converged: {settings}]
+stack: {{services: {{web: {{image: nginx, deploy: {{replicas: 2}}}}, db: {{image: db}}}}}}
+events: [{events}]
+expect: [{expect}]
 """)
-    assert any("before the first fault" in note for note in run.result["warnings"]) == has_note
+    assert run.verdict == verdict
+    assert verdict == "pass" or "add `after: ID`" in run.unmet_premises[0].message
 
 
 @pytest.mark.parametrize("seen_by", ["both", "managers", "engines"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+import yaml
 
 import simswarm
 from simswarm.report.task_path.text import explain_task_path
@@ -67,3 +68,42 @@ def test_a_crash_is_a_different_cause_for_shrinking(run):
     crashed = simswarm.run(SCENARIO + "  - {at: 1s, crash: w1}").expectations[0]
     assert crashed.verdict == run.expectations[0].verdict == "fail"
     assert crashed.cause != run.expectations[0].cause
+
+
+def run_with(ports, expectation):
+    scenario = yaml.safe_load(SCENARIO + INTERRUPTED_START)
+    scenario["stack"]["services"]["t"]["ports"] = ports
+    return simswarm.run(scenario | {"expect": [expectation]})
+
+
+@pytest.mark.parametrize(
+    "expectation",
+    [
+        {"converged": {"after": "20s"}},
+        {"update": {"service": "t", "state": "completed", "after": "1s"}},
+        {"running": {"service": "t", "at_least": 1, "during": "140s..end"}},
+    ],
+)
+def test_no_run_passes_by_counting_an_unbound_task_that_has_clients(expectation):
+    (premise,) = run_with(["80:80"], expectation).unmet_premises
+    assert "seen_by: managers" in premise.message
+    assert run_with([], expectation).verdict == "pass"
+
+
+def test_the_managers_count_an_unbound_task():
+    counted = {"service": "t", "at_least": 1, "during": "140s..end", "seen_by": "managers"}
+    assert run_with(["80:80"], {"running": counted}).verdict == "pass"
+
+
+@pytest.mark.parametrize(("ports", "verdict"), [(["80:80"], "fail"), ([], "pass")])
+def test_min_does_not_count_tasks_that_clients_cannot_reach(ports, verdict):
+    web = {"image": "web:1", "ports": ports, "deploy": {"mode": "global"}}
+    scenario = {
+        "simswarm": 1,
+        "begin": "converged",
+        "cluster": {"managers": 1, "workers": 3},
+        "stack": {"services": {"web": web}},
+        "events": [{"id": "cut", "at": "1s", "partition": [["w1"]], "for": "5s"}],
+        "expect": [{"availability": {"service": "web", "min": 4, "during": "cut"}}],
+    }
+    assert simswarm.run(scenario).verdict == verdict
