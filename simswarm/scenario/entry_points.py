@@ -9,7 +9,12 @@ from simswarm.scenario.model import Flow, Scenario
 from simswarm.scenario.programs import proxies
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.scenario.programs.inference import find_used_hosts
-from simswarm.scenario.programs.routes import has_unknown_routes, list_labelled_routes, list_routes
+from simswarm.scenario.programs.routes import (
+    has_unknown_routes,
+    list_guard_hosts,
+    list_labelled_routes,
+    list_routes,
+)
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.specs import Replicated
 
@@ -44,15 +49,17 @@ def _has_lasting_tasks(service: KnownService) -> bool:
 def _calls_other_services(
     proxy: KnownService, backends: Collection[KnownService], services: Services
 ) -> bool:
-    """Return True if a proxy calls a service that is none of its sites, such as one of a pool."""
+    """Return True if a proxy calls a service that no site needs, such as one of a pool."""
     if any(list_labelled_routes(proxy, services)):
         hosts = [mention.host for mention in services.list_upstream_mentions(proxy)]
     else:
         hosts = [mention.host for mention in find_used_hosts(proxy, proxy.spec, services)]
         hosts += proxy.depends_on if has_unknown_routes(proxy, services) else ()
+    guards = {host for backend in backends for host in list_guard_hosts(proxy, backend, services)}
     return any(
         callee is not proxy and callee not in backends and _has_lasting_tasks(callee)
         for host in hosts
+        if host not in guards
         for callee in services.resolve_from_caller(host, proxy)
     )
 

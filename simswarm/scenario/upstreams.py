@@ -17,6 +17,10 @@ class Upstream(FrozenModel):
     """The lowercase host names, which may begin with `tasks.`."""
     is_resolved_once: Flag = False
     """True if the proxy looks the hosts up only when it starts, and exits if one is unknown."""
+    is_guard: Flag = False
+    """True if the proxy only asks the hosts about requests, so that they are no site."""
+    guards: tuple[Text, ...] = ()
+    """The hosts that the proxy asks before it passes a request on to these."""
 
 
 class ProxyConfig(FrozenModel):
@@ -25,19 +29,42 @@ class ProxyConfig(FrozenModel):
     program: Program = "other"
     sources: tuple[AnyText, ...] = ()
     """The configs and mounts that were examined, each as `SOURCE:TARGET`."""
+    variables: tuple[AnyText, ...] | None = None
+    """The variables that name a service, each as `NAME=HOST`; None if no file is a template."""
     upstreams: tuple[Upstream, ...] = ()
+    lookups: tuple[Text, ...] = ()
+    """The hosts that must resolve when the proxy starts, although it doesn't keep the results."""
     is_complete: Flag = False
     """True if everything was read and understood, so that there are no further upstreams."""
 
     @property
-    def startup_hosts(self) -> list[str]:
-        """The hosts that the proxy looks up when it starts."""
+    def kept_hosts(self) -> list[str]:
+        """The hosts that the proxy looks up only when it starts."""
         static = (upstream for upstream in self.upstreams if upstream.is_resolved_once)
         return list(dict.fromkeys(host for upstream in static for host in upstream.hosts))
 
+    @property
+    def startup_hosts(self) -> list[str]:
+        """The hosts without which the proxy doesn't start."""
+        return [*self.kept_hosts, *self.lookups]
+
     def combine_with(self, later: ProxyConfig) -> ProxyConfig:
-        """Return what is known for a whole run, in which a deploy replaces this configuration."""
-        common = tuple(upstream for upstream in self.upstreams if upstream in later.upstreams)
+        """Return what is known for a whole run, in which a deploy replaces this configuration.
+
+        A site that remains needs the guards of both versions.
+        """
+        before, after = self._map_guards(), later._map_guards()
+        common = tuple(
+            upstream.model_copy(update={"guards": tuple(dict.fromkeys(guards + after[upstream]))})
+            for upstream, guards in before.items()
+            if upstream in after
+        )
+        lookups = tuple(host for host in self.lookups if host in later.lookups)
         is_unchanged = set(self.upstreams) == set(later.upstreams)
         is_complete = is_unchanged and self.is_complete and later.is_complete
-        return self.model_copy(update={"upstreams": common, "is_complete": is_complete})
+        return self.model_copy(
+            update={"upstreams": common, "lookups": lookups, "is_complete": is_complete}
+        )
+
+    def _map_guards(self) -> dict[Upstream, tuple[str, ...]]:
+        return {item.model_copy(update={"guards": ()}): item.guards for item in self.upstreams}

@@ -9,7 +9,11 @@ from typing import NamedTuple
 from simswarm.scenario.model import applications as model
 from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.scenario.programs.services import KnownService
-from simswarm.scenario.programs.startup_lookups import bypasses_virtual_ip, list_startup_hosts
+from simswarm.scenario.programs.startup_lookups import (
+    bypasses_virtual_ip,
+    list_kept_hosts,
+    list_startup_hosts,
+)
 from simswarm.worlds.sim.traffic.applications import Call
 
 
@@ -33,19 +37,21 @@ def plan_calls(inferred: InferenceResult, name: str) -> CallPlan:
     service = services.by_name.get(name)
     is_once = application.resolve is not None and application.resolve.every == "once"
     startup_hosts = list_startup_hosts(service, services) if service and is_once else []
+    kept_hosts = list_kept_hosts(service, services) if service and is_once else []
 
     def is_cached(host: str) -> bool:
         """Return False for a host that the proxy looks up later, despite `resolve: once`."""
         if service is None or service.proxy_config is None or not startup_hosts:
             return True
         callees = services.find_by_name_or_alias(host)
-        if any(services.find_by_name_or_alias(other) == callees for other in startup_hosts):
+        if any(services.find_by_name_or_alias(other) == callees for other in kept_hosts):
             return True
         is_listed = any(host in pool for pool in services.list_upstream_pools(service))
         return not (is_listed or service.proxy_config.is_complete)
 
     def convert(call: model.Call, *, is_guard: bool = False) -> Call:
-        uses_dns = is_guard or not any(map(is_cached, call.names))
+        is_looked_up = is_guard and set(call.names).isdisjoint(kept_hosts)
+        uses_dns = is_looked_up or not any(map(is_cached, call.names))
         return Call(call.names, call.timeout, call.connections == "kept", call.optional, uses_dns)
 
     calls = tuple(map(convert, application.calls or ()))
@@ -67,9 +73,13 @@ def list_kept_task_hosts(inferred: InferenceResult, caller: KnownService) -> dic
     resolve = inferred.get_application(caller.name).resolve
     if resolve is None or resolve.every != "once":
         return {}
+    plan = plan_calls(inferred, caller.name)
+    services = inferred.services
+    refreshed = set(list_startup_hosts(caller, services)) - set(list_kept_hosts(caller, services))
     return {
         callee.name: host
-        for host in plan_calls(inferred, caller.name).cached_names
-        for callee in inferred.services.resolve_from_caller(host, caller)
+        for host in plan.cached_names
+        if host not in refreshed
+        for callee in services.resolve_from_caller(host, caller)
         if bypasses_virtual_ip(host, [callee])
     }

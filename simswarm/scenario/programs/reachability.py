@@ -21,7 +21,7 @@ from simswarm.scenario.programs.inference import (
     find_service_references,
     find_used_hosts,
 )
-from simswarm.scenario.programs.routes import list_guard_mentions, list_unknown_guards
+from simswarm.scenario.programs.routes import list_guard_mentions
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.image_names import repository
 from simswarm.swarm.model.networks import extract_service_name
@@ -37,8 +37,8 @@ def find_unreachable_hosts(caller: KnownService, services: Services) -> Iterator
     if caller.may_resolve_any_name:
         return
     mentions = list(find_used_hosts(caller, caller.spec, services))
-    guards = list_guard_mentions(caller, services, services)
-    mentions += [guard for guard in guards if services.find_by_name_or_alias(guard.host)]
+    others = _list_other_proxy_hosts(caller, services)
+    mentions += [other for other in others if services.find_by_name_or_alias(other.host)]
     # One member of a list of hosts is usually enough.
     working_settings = {
         mention.setting for mention in mentions if services.can_resolve(mention.host, caller)
@@ -63,7 +63,13 @@ def find_unknown_hosts(caller: KnownService, services: Services) -> Iterator[Men
     """Yield each single-label host that the caller needs, but that is the name of no service."""
     if caller.may_resolve_any_name:
         return
-    yield from list_unknown_guards(caller, services, services)
+    for other in _list_other_proxy_hosts(caller, services):
+        if (
+            not services.find_by_name_or_alias(other.host)
+            and _is_required_address(caller, other, services)
+            and not services.can_resolve(other.host, caller)
+        ):
+            yield other
     if find_known_image(caller.spec.task.container.image).calls_nothing:
         return
     known_settings = {mention.setting for mention in find_service_references(caller.spec, services)}
@@ -75,6 +81,16 @@ def find_unknown_hosts(caller: KnownService, services: Services) -> Iterator[Men
             and not services.can_resolve(mention.host, caller)
         ):
             yield mention
+
+
+def _list_other_proxy_hosts(proxy: KnownService, services: Services) -> list[Mention]:
+    """Return a proxy's guards and the hosts that it needs to start, unless they are upstreams."""
+    written = () if proxy.proxy_config is None else proxy.proxy_config.lookups
+    lookups = (services.translate_host(host, proxy) for host in written)
+    mentions = list_guard_mentions(proxy, services, services)
+    mentions += [Mention(host, CONFIGURATION, host, f"lookup {host}") for host in lookups]
+    upstreams = {mention.host for mention in services.list_upstream_mentions(proxy)}
+    return [mention for mention in mentions if mention.host not in upstreams]
 
 
 def _is_required_address(caller: KnownService, mention: Mention, services: Services) -> bool:

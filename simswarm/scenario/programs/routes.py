@@ -44,8 +44,7 @@ class Route(NamedTuple):
 def list_routes(proxy: KnownService, services: Services) -> list[Route]:
     """Return the routes of a service, one for each backend; none if it isn't a proxy."""
     routes = {route.backend: route for route in list_labelled_routes(proxy, services)}
-    # A pool of several hosts is no site, but a call of the proxy, which may become `any_of`.
-    hosts = [pool[0] for pool in services.list_upstream_pools(proxy) if len(pool) == 1]
+    hosts = [host for host, _ in _list_configured_sites(proxy, services)]
     # If the proxy uses both names of a service, the one without a virtual IP fails more often.
     for host in sorted(hosts, key=lambda host: not host.startswith("tasks.")):
         reachable = services.resolve_from_caller(host, proxy)
@@ -53,6 +52,17 @@ def list_routes(proxy: KnownService, services: Services) -> list[Route]:
             evidence = f"the configuration of {proxy.name} names {host}"
             routes.setdefault(backend, Route(backend, host, evidence))
     return [routes[service] for service in services if service in routes and service is not proxy]
+
+
+def _list_configured_sites(
+    proxy: KnownService, services: Services
+) -> Iterator[tuple[str, list[str]]]:
+    """Yield the host of each site in a proxy's configuration, with the hosts of its guards."""
+    for upstream in proxy.proxy_config.upstreams if proxy.proxy_config else ():
+        hosts = {services.translate_host(host, proxy) for host in upstream.hosts}
+        # A pool of several hosts is no site, but a call of the proxy, which may become `any_of`.
+        if len(hosts) == 1 and not upstream.is_guard:
+            yield hosts.pop(), [services.translate_host(guard, proxy) for guard in upstream.guards]
 
 
 def list_labelled_routes(proxy: KnownService, services: Services) -> Iterator[Route]:
@@ -131,15 +141,22 @@ def _list_auth_hosts(
     proxy: KnownService, backend: KnownService, spec: ServiceSpec, services: Services
 ) -> list[str]:
     """Return the hosts that a proxy asks before it passes a request to a version of a backend."""
+    configured = [
+        guard
+        for host, guards in _list_configured_sites(proxy, services)
+        for guard in guards
+        if backend in services.find_meant_by_caller(host, proxy) and guard != host
+    ]
     if not proxies.find_routing_label(proxy, backend):
-        return []
+        return configured
     everyone = [service.spec for service in services]
     if proxies.detect_proxy_program(proxy) == "traefik":
         provider = read_provider(proxy.spec.task.container, proxy.configs)
         addresses = list_auth_addresses(spec, everyone, provider.entry_point_middlewares)
     else:
         addresses = _list_caddy_auth_addresses(spec, everyone)
-    return [services.translate_host(parse_host(address), proxy) for address in addresses]
+    labelled = [services.translate_host(parse_host(address), proxy) for address in addresses]
+    return configured + labelled
 
 
 def _list_caddy_auth_addresses(spec: ServiceSpec, everyone: Sequence[ServiceSpec]) -> list[str]:

@@ -1,7 +1,8 @@
 """Infers `resolve: once` for a proxy that looks its upstreams up only when it starts.
 
 nginx does that unless an address contains a variable, and HAProxy unless it has `resolvers`. Both
-exit if a name is unknown, so a restart while one site is down takes all sites down.
+exit if a name is unknown, so a restart while one site is down takes all sites down. They also exit
+for an unused `upstream` block, and for a server whose written `init-addr` lacks `none`.
 """
 
 from __future__ import annotations
@@ -29,6 +30,18 @@ class StartupLookup(NamedTuple):
 def list_startup_hosts(proxy: KnownService, services: Services) -> list[str]:
     """Return the names of services that a proxy's configuration makes it look up at startup."""
     written = () if proxy.proxy_config is None else proxy.proxy_config.startup_hosts
+    return _select_other_services(written, proxy, services)
+
+
+def list_kept_hosts(proxy: KnownService, services: Services) -> list[str]:
+    """Return those of `list_startup_hosts` that the proxy never looks up again."""
+    written = () if proxy.proxy_config is None else proxy.proxy_config.kept_hosts
+    return _select_other_services(written, proxy, services)
+
+
+def _select_other_services(
+    written: Sequence[str], proxy: KnownService, services: Services
+) -> list[str]:
     hosts = (services.translate_host(host, proxy) for host in written)
     return [host for host in hosts if set(services.find_by_name_or_alias(host)) - {proxy}]
 

@@ -2,6 +2,8 @@
 
     configs and mounts ──mounts──> texts ──nginx, caddy, haproxy──> addresses ──reader──> hosts
 
+`templates` and `includes` prepare the texts.
+
 Invariants:
     I1. A locked scenario keeps only these hosts, so it replays without the files.
     I2. Only hosts that can name a service are kept. Any other is outside the swarm, and may be

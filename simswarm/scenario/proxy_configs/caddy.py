@@ -1,13 +1,17 @@
 """Finds the upstreams in a Caddyfile, of version 1 or 2.
 
-Source: the documentation of Caddy (`reverse_proxy`, `php_fastcgi`, `import`; `proxy` in version 1).
+Source: the documentation of Caddy (`reverse_proxy`, `php_fastcgi`, `forward_auth`, `handle`,
+`import`; `proxy` in version 1).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
 
+from simswarm.scenario.proxy_configs.includes import MAX_DEPTH, ConfigFile, Line, inline_includes
 from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool
 
 _TOKEN = re.compile(
@@ -18,11 +22,28 @@ _TOKEN = re.compile(
 )
 _JSON = re.compile(r'\s*\{\s*"')
 _NETWORK_PREFIX = re.compile(r"^tcp[46]?/")
-_PROXY_DIRECTIVES = ("reverse_proxy", "php_fastcgi", "proxy")
+_PROXY_DIRECTIVES = ("reverse_proxy", "php_fastcgi", "forward_auth", "proxy")
 _MEMBER_DIRECTIVES = ("to", "upstream")
 """The directives that add addresses within the block of one of `_PROXY_DIRECTIVES`."""
-_UNREAD_DIRECTIVES = ("dynamic", "fastcgi", "forward_auth")
+_UNREAD_DIRECTIVES = ("dynamic", "fastcgi")
 _MATCHER_PREFIXES = ("/", "@", "*")
+_EXCLUSIVE_DIRECTIVES = ("handle", "handle_path")
+"""The blocks of which a request enters only one, among those side by side."""
+_MAX_DIRECTIVES = 1000
+"""The limit for the directives that have addresses, which are compared with each other."""
+
+
+@dataclass(frozen=True)
+class _Directive:
+    """One of `_PROXY_DIRECTIVES`."""
+
+    is_guard: bool
+    addresses: list[str]
+    scope: tuple[int, ...]
+    """The positions of the site and of the exclusive blocks that contain the directive."""
+
+    def is_in_scope_of(self, other: _Directive) -> bool:
+        return self.scope[: len(other.scope)] == other.scope
 
 
 def list_includes(text: str) -> list[str]:
@@ -36,31 +57,84 @@ def list_snippets(text: str) -> list[str]:
     return [word[1:-1] for word in headings if word.startswith("(") and word.endswith(")")]
 
 
-def find_pools(texts: Sequence[str]) -> Iterator[Pool]:
-    """Yield a pool for each directive in these files that passes requests on."""
-    for text in texts:
-        pools: list[list[str]] = []
-        blocks: list[list[str] | None] = []
-        """For each open block, the addresses of its directive; None if that isn't a proxy's."""
-        for name, *arguments in _split_lines(text):
-            addresses = [
-                _NETWORK_PREFIX.sub("", word)
-                for word in arguments
-                if word != "{" and not word.startswith(_MATCHER_PREFIXES)
-            ]
-            if _is_unread(name, arguments):
-                yield UNKNOWN_POOL
-            elif name in _PROXY_DIRECTIVES:
-                pools.append(addresses)
-            elif name in _MEMBER_DIRECTIVES and blocks and blocks[-1] is not None:
-                blocks[-1] += addresses
-            if (name, *arguments)[-1] == "{":
-                blocks.append(addresses if name in _PROXY_DIRECTIVES else None)
-            elif name == "}" and blocks:
-                blocks.pop()
-        yield from (Pool(tuple(addresses)) for addresses in pools)
-        if blocks or _JSON.match(text):
+def find_pools(files: Sequence[ConfigFile]) -> Iterator[Pool]:
+    """Yield a pool for each directive in these files that passes requests on, or asks a guard."""
+    parts: dict[str, list[Line]] = {}
+    for file in files:
+        if not _add_parts(file, parts) or _JSON.match(file.text):
             yield UNKNOWN_POOL
+    lines = inline_includes(parts, files)
+    if lines is None or any(_is_unread(words[0], words[1:]) for words in lines):
+        yield UNKNOWN_POOL
+    directives = list(islice(_read_directives(lines or ()), _MAX_DIRECTIVES + 1))
+    if len(directives) > _MAX_DIRECTIVES:
+        yield UNKNOWN_POOL
+    sites = [directive for directive in directives if not directive.is_guard]
+    guards = [directive for directive in directives if directive.is_guard]
+    # A request leaves a `handle` block that doesn't respond to it.
+    leaky = [guard for guard in guards if not any(site.is_in_scope_of(guard) for site in sites)]
+    for site in sites:
+        asked = [guard for guard in guards if site.is_in_scope_of(guard)]
+        asked += [guard for guard in leaky if guard.is_in_scope_of(site)]
+        addresses = dict.fromkeys(address for guard in asked for address in guard.addresses)
+        yield Pool(tuple(site.addresses), guards=tuple(addresses))
+    yield from (Pool(tuple(guard.addresses), role="guard") for guard in guards)
+
+
+def _add_parts(file: ConfigFile, parts: dict[str, list[Line]]) -> bool:
+    """Add a file's lines and those of its snippets; return False if its blocks aren't in order."""
+    lines = parts.setdefault(file.path, [])
+    depth = 0
+    for words in _split_lines(file.text):
+        if not depth:
+            # A named route, `&(name)`, is used like a snippet, but with `invoke`.
+            is_snippet = words[0].startswith(("(", "&(")) and words[-1] == "{"
+            lines = parts.setdefault(words[0] if is_snippet else file.path, [])
+        is_outer_brace = lines is not parts[file.path] and (
+            not depth or (depth == 1 and words[0] == "}")
+        )
+        if words[-1] == "{":
+            depth += 1
+        elif words[0] == "}" and depth:
+            depth -= 1
+        if not is_outer_brace:
+            lines.append(Line(words, _list_included_parts(words, file)))
+    return not depth
+
+
+def _list_included_parts(words: Sequence[str], file: ConfigFile) -> Sequence[str]:
+    match words:
+        case ["import", name, *_]:
+            return (f"({name})", *file.includes.get(name, ()))
+        case ["invoke", *_, name]:
+            return (f"&({name})",)
+    return ()
+
+
+def _read_directives(lines: Iterable[Sequence[str]]) -> Iterator[_Directive]:
+    """Yield the directives that have addresses. Their blocks add further addresses afterwards."""
+    blocks: list[tuple[tuple[int, ...], list[str] | None]] = []
+    """For each open block, its scope, and the addresses of its directive if it has any."""
+    for position, (name, *arguments) in enumerate(lines):
+        scope, members = blocks[-1] if blocks else ((), None)
+        addresses = [
+            _NETWORK_PREFIX.sub("", word)
+            for word in arguments
+            if word != "{" and not word.startswith(_MATCHER_PREFIXES)
+        ]
+        is_read = not _is_unread(name, arguments)
+        if is_read and name in _PROXY_DIRECTIVES:
+            yield _Directive(name == "forward_auth", addresses, scope)
+        elif is_read and name in _MEMBER_DIRECTIVES and members is not None:
+            members += addresses
+        if (name, *arguments)[-1] == "{":
+            # A file's only site needs no braces, so its directives can be outermost blocks too.
+            is_site = not blocks and name not in ("route", *_PROXY_DIRECTIVES)
+            if (is_site or name in _EXCLUSIVE_DIRECTIVES) and len(scope) < MAX_DEPTH:
+                scope = (*scope, position)
+            blocks.append((scope, addresses if name in _PROXY_DIRECTIVES else None))
+        elif name == "}" and blocks:
+            blocks.pop()
 
 
 def _is_unread(name: str, arguments: Sequence[str]) -> bool:
@@ -71,7 +145,7 @@ def _is_unread(name: str, arguments: Sequence[str]) -> bool:
     has_block_inside = name in _PROXY_DIRECTIVES and any(
         word.startswith("{") and not word.startswith("{$") for word in arguments[:-1]
     )
-    has_further_directive = any(word in _PROXY_DIRECTIVES[:2] for word in arguments)
+    has_further_directive = any(word in _PROXY_DIRECTIVES[:-1] for word in arguments)
     return (
         name in _UNREAD_DIRECTIVES
         or is_variable

@@ -1,13 +1,15 @@
 """Finds the upstreams in an HAProxy configuration.
 
-Source: HAProxy's configuration manual (`server`, `server-template`, `resolvers`).
+Source: HAProxy's configuration manual (`server`, `server-template`, `resolvers`, `init-addr`).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
 
+from simswarm.scenario.proxy_configs.includes import ConfigFile
 from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool
 
 _PROXY_SECTIONS = ("backend", "listen")
@@ -21,29 +23,44 @@ def list_includes(text: str) -> list[str]:
     return []
 
 
-def find_pools(texts: Sequence[str]) -> Iterator[Pool]:
+def find_pools(files: Sequence[ConfigFile]) -> Iterator[Pool]:
     """Yield a pool for each backend in these files that has servers."""
-    sections = [section for text in texts for section in _split_sections(text)]
+    sections = [section for file in files for section in _split_sections(file.text)]
     if not sections:
         yield UNKNOWN_POOL
-    has_default_resolvers = False
+    defaults: dict[str, str] = {}
     for lines in sections:
-        if lines[0][0] == "defaults":
-            has_default_resolvers = _sets_default_resolvers(lines)
-        servers = [line for line in lines if line[0] in _ADDRESS_POSITIONS]
-        servers = [line for line in servers if "disabled" not in line[2:]]
-        if servers and lines[0][0] in _PROXY_SECTIONS:
+        is_defaults = lines[0][0] == "defaults"
+        inherited = {} if is_defaults else dict(defaults)
+        servers = []
+        for line in lines:
+            if line[0] == "default-server":
+                inherited |= _read_lookup_options(line)
+            elif line[0] in _ADDRESS_POSITIONS and "disabled" not in line[2:]:
+                servers.append((_get_address(line), inherited | _read_lookup_options(line[2:])))
+        if is_defaults:
+            defaults = inherited
+        elif servers and lines[0][0] in _PROXY_SECTIONS:
             # Without `resolvers`, HAProxy looks a server's name up only at startup.
-            is_static = not (
-                has_default_resolvers
-                or _sets_default_resolvers(lines)
-                or all("resolvers" in line for line in servers)
-            )
-            yield Pool(tuple(map(_get_address, servers)), is_static)
+            is_static = not all("resolvers" in options for _, options in servers)
+            yield Pool(tuple(address for address, _ in servers), is_static)
+            needed = tuple(address for address, options in servers if _must_resolve(options))
+            if needed and not is_static:
+                yield Pool(needed, role="lookup")
 
 
-def _sets_default_resolvers(section: Sequence[Sequence[str]]) -> bool:
-    return any(line[0] == "default-server" and "resolvers" in line for line in section)
+def _read_lookup_options(words: Sequence[str]) -> dict[str, str]:
+    return {name: value for name, value in pairwise(words) if name in ("resolvers", "init-addr")}
+
+
+def _must_resolve(options: Mapping[str, str]) -> bool:
+    """Return True if HAProxy exits at startup when a server's name is unknown.
+
+    It tries the methods of `init-addr` in turn, of which only `none` and an address can't fail.
+    With `resolvers`, the default includes `none` (observed with 2.6.12; not in its manual).
+    """
+    default = "last,libc,none" if "resolvers" in options else "last,libc"
+    return set(options.get("init-addr", default).split(",")) <= {"last", "libc"}
 
 
 def _get_address(line: Sequence[str]) -> str:

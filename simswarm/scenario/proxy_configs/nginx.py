@@ -1,22 +1,19 @@
 """Finds the upstreams in an nginx configuration.
 
-Source: the documentation of ngx_http_proxy_module (`proxy_pass`) and ngx_http_upstream_module.
+Source: the documentation of ngx_http_proxy_module (`proxy_pass`), ngx_http_upstream_module and
+ngx_http_auth_request_module.
 """
 
 from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from simswarm.scenario.proxy_configs.includes import ConfigFile, Line, inline_includes
+from simswarm.scenario.proxy_configs.nginx_blocks import Block, Guards, read_blocks, split_lines
 from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool, parse_host
 
-_TOKEN = re.compile(
-    r"""\#[^\n]* | "(?:\\.|[^"\\])*+" | '(?:\\.|[^'\\])*+' | [{};]
-    | (?:\\. | \$\{[^\s}]{1,99}\} | [^\s{};])++""",
-    re.VERBOSE | re.DOTALL,
-)
 _PASS_DIRECTIVES = ("proxy_pass", "fastcgi_pass", "uwsgi_pass", "scgi_pass", "grpc_pass")
 _SCRIPT_DIRECTIVE = re.compile(r"_by_lua|^js_content$|^perl$")
 _VARIABLE = re.compile(r"\$(?:\{([a-z0-9_]\w*)\}|([a-z0-9_]\w*))")
@@ -29,78 +26,93 @@ _MAX_LENGTH = 1000
 """The limit for the length of an address, which substitutions can increase."""
 
 
-class _Directive(NamedTuple):
-    """A statement of a configuration, or the beginning of a block."""
-
-    name: str
-    arguments: Sequence[str]
-    block: _Directive | None
-    """The block that contains the directive."""
-
-
 def list_includes(text: str) -> list[str]:
     """Return the paths or patterns of the files that a configuration includes."""
-    includes = (directive for directive in _parse(text) or () if directive.name == "include")
-    return [path for directive in includes for path in directive.arguments]
+    return [words[1] for words in split_lines(text) or () if words[0] == "include"]
 
 
-def find_pools(texts: Sequence[str]) -> Iterator[Pool]:
-    """Yield a pool for each directive in these files that passes requests on."""
-    directives: list[_Directive] = []
-    for text in texts:
-        parsed = _parse(text)
-        if parsed is None or any(_SCRIPT_DIRECTIVE.search(item.name) for item in parsed):
+def find_pools(files: Sequence[ConfigFile]) -> Iterator[Pool]:
+    """Yield a pool for each directive in these files that passes requests on, or names servers."""
+    parts = {}
+    for file in files:
+        lines = split_lines(file.text)
+        if lines is None or any(_SCRIPT_DIRECTIVE.search(words[0]) for words in lines):
             yield UNKNOWN_POOL
-        directives += parsed or ()
-    groups = _read_upstream_blocks(directives)
+        parts[file.path] = [
+            Line(words, file.includes.get(words[1], ()) if words[0] == "include" else ())
+            for words in lines or ()
+        ]
+    inlined = inline_includes(parts, files)
+    blocks = None if inlined is None else read_blocks(inlined)
+    if blocks is None:
+        yield UNKNOWN_POOL
+        return
+    groups = {
+        block.arguments[0].lower(): _read_upstream_block(block)
+        for block in blocks
+        if block.name == "upstream" and block.arguments
+    }
+    yield from _find_used_pools(blocks, groups)
+    # nginx looks up the servers of every `upstream` block, even if nothing uses it.
+    static = (pool for pool in groups.values() if pool.is_resolved_once and pool.addresses)
+    yield from (Pool(pool.addresses, role="lookup") for pool in static)
+
+
+def _find_used_pools(blocks: Sequence[Block], groups: Mapping[str, Pool]) -> Iterator[Pool]:
+    guards = Guards(blocks)
+    if not guards.is_complete:
+        yield UNKNOWN_POOL
+    public = [block for block in blocks if not guards.is_only_guard(block)]
+    # A variable keeps its value in an internal redirect, so any `set` may apply.
+    variables = _read_variables(public)
+    asked: dict[Block, list[str]] = {}
+    for block in filter(_list_passes, guards.locations):
+        pools = list(_find_own_pools(block, groups, variables))
+        asked[block] = [address for pool in pools for address in pool.addresses]
+        yield from (pool._replace(role="guard") for pool in pools)
+    for written in dict.fromkeys(address for block in public for address in _list_passes(block)):
+        yield from _resolve(written, variables, groups)
+    for block in filter(_list_passes, public):
+        locations = guards.list_asked_by(block)
+        if addresses := tuple(address for guard in locations for address in asked.get(guard, ())):
+            pools = list(_find_own_pools(block, groups, variables))
+            yield from (pool._replace(guards=addresses) for pool in pools)
+
+
+def _find_own_pools(
+    block: Block, groups: Mapping[str, Pool], other_variables: Mapping[str, Sequence[str]]
+) -> Iterator[Pool]:
+    """Yield the pools of a block, preferring the variables that it or its parents set."""
+    variables = {**other_variables, **_read_variables(block.list_scopes())}
+    for written in _list_passes(block):
+        yield from _resolve(written, variables, groups)
+
+
+def _list_passes(block: Block) -> list[str]:
+    return [" ".join(words) for name in _PASS_DIRECTIVES for words in block.get_all(name)]
+
+
+def _read_variables(blocks: Iterable[Block]) -> dict[str, list[str]]:
     variables: defaultdict[str, list[str]] = defaultdict(list)
-    for name, arguments, _ in directives:
-        if name == "set" and len(arguments) == 2:
-            variables[arguments[0].removeprefix("$")].append(arguments[1])
-    passes = (directive for directive in directives if directive.name in _PASS_DIRECTIVES)
-    for written in dict.fromkeys(" ".join(directive.arguments) for directive in passes):
-        # With a variable anywhere in the address, nginx asks its `resolver` while it runs.
-        is_static = _VARIABLE.search(written) is None
-        for address in _substitute_variables(written, variables):
-            yield from groups.get(parse_host(address)) or [Pool((address,), is_static)]
+    for words in (words for block in blocks for words in block.get_all("set")):
+        if len(words) == 2:
+            variables[words[0].removeprefix("$")].append(words[1])
+    return {name: list(dict.fromkeys(values)) for name, values in variables.items()}
 
 
-def _parse(text: str) -> list[_Directive] | None:
-    """Return the directives of a file, or None if it doesn't have nginx's syntax."""
-    directives = []
-    block: _Directive | None = None
-    words: list[str] = []
-    for token in _TOKEN.findall(text):
-        if token in (";", "{"):
-            if not words:
-                return None
-            directives.append(_Directive(words[0], words[1:], block))
-            block = directives[-1] if token == "{" else block
-            words = []
-        elif token == "}":
-            if words or block is None:
-                return None
-            block = block.block
-        elif not token.startswith("#"):
-            words.append(token.strip("\"'"))
-    return None if words or block else directives
+def _resolve(
+    written: str, variables: Mapping[str, Sequence[str]], groups: Mapping[str, Pool]
+) -> Iterator[Pool]:
+    # With a variable anywhere in the address, nginx asks its `resolver` while it runs.
+    is_static = _VARIABLE.search(written) is None
+    for address in _substitute_variables(written, variables):
+        yield groups.get(parse_host(address), Pool((address,), is_static))
 
 
-def _read_upstream_blocks(directives: Sequence[_Directive]) -> dict[str, list[Pool]]:
-    """Return the servers of each `upstream` block as a pool, by the block's name."""
-    members: defaultdict[str, list[_Directive]] = defaultdict(list)
-    for directive in directives:
-        if (block := directive.block) and block.name == "upstream" and block.arguments:
-            members[block.arguments[0].lower()].append(directive)
-    groups = {}
-    for name, content in members.items():
-        lines = [item.arguments for item in content if item.name == "server" and item.arguments]
-        servers = [line for line in lines if "down" not in line[1:]]
-        is_static = not all("resolve" in line[1:] for line in servers)
-        groups[name] = [Pool(tuple(line[0] for line in servers), is_static)]
-        if any(item.name == "include" for item in content):
-            groups[name].append(UNKNOWN_POOL)
-    return groups
+def _read_upstream_block(block: Block) -> Pool:
+    servers = [words for words in block.get_all("server") if words and "down" not in words[1:]]
+    is_static = not all("resolve" in words[1:] for words in servers)
+    return Pool(tuple(words[0] for words in servers), is_static)
 
 
 def _substitute_variables(written: str, variables: Mapping[str, Sequence[str]]) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 
 class Pool(NamedTuple):
@@ -11,6 +11,10 @@ class Pool(NamedTuple):
 
     addresses: tuple[str, ...]
     is_resolved_once: bool = False
+    role: Literal["site", "guard", "lookup"] = "site"
+    """A `guard` is asked about requests. A `lookup` only has to resolve when the proxy starts."""
+    guards: tuple[str, ...] = ()
+    """The addresses that the proxy asks before it passes a request on to this pool."""
 
 
 UNKNOWN_POOL = Pool(())

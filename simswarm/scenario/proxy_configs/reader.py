@@ -10,6 +10,7 @@ from typing import NamedTuple
 from simswarm.docker.compose.model import Config, ServiceConfig
 from simswarm.docker.compose.stacks import DEFAULT_NETWORK
 from simswarm.scenario.proxy_configs import caddy, haproxy, nginx
+from simswarm.scenario.proxy_configs.includes import ConfigFile
 from simswarm.scenario.proxy_configs.mounts import (
     Mount,
     MountedFiles,
@@ -17,6 +18,11 @@ from simswarm.scenario.proxy_configs.mounts import (
     list_mounts,
 )
 from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool, parse_host
+from simswarm.scenario.proxy_configs.templates import (
+    fill_template,
+    find_host_variables,
+    find_label_variables,
+)
 from simswarm.scenario.secrets_configs import Files
 from simswarm.scenario.upstreams import Program, ProxyConfig, Upstream
 from simswarm.swarm.model.networks import extract_service_name
@@ -39,7 +45,7 @@ _MAX_ADDRESSES = 1000
 
 class _Syntax(NamedTuple):
     list_includes: Callable[[str], list[str]]
-    find_pools: Callable[[Sequence[str]], Iterator[Pool]]
+    find_pools: Callable[[Sequence[ConfigFile]], Iterator[Pool]]
     list_snippets: Callable[[str], list[str]] = lambda text: []
     """Returns the names that a file defines, and that an include may have instead of a path."""
 
@@ -60,7 +66,7 @@ def read_proxy_configs(
         config: The stack.
         files: The access to the files that the stack refers to.
         locked: The configurations in the stack's locked form. One is read again only if a setting
-            has changed the service's mounts.
+            has changed the service's mounts, or a host in the variables for its templates.
     """
     found = {}
     for service in config.services:
@@ -69,37 +75,58 @@ def read_proxy_configs(
             for mount in list_mounts(config, service)
             if (program := find_configured_program(mount.target))
         }
+        if not programs:
+            continue
         sources = tuple(map(str, programs))
-        if service.name in locked and locked[service.name].sources == sources:
-            found[service.name] = locked[service.name]
-        elif programs:
-            pools = _limit_addresses(_find_pools(config, service, programs, files))
-            upstreams, is_complete = _keep_service_names(pools, config)
-            found[service.name] = ProxyConfig(
-                program=next(iter(programs.values())),
-                sources=sources,
-                upstreams=upstreams,
-                is_complete=is_complete,
-            )
+        hosts = find_host_variables(service.environment, _list_declared_names(config))
+        variables = tuple(f"{name}={host}" for name, host in sorted(hosts.items()))
+        kept = locked.get(service.name)
+        if kept and kept.sources == sources and kept.variables in (None, variables):
+            found[service.name] = kept
+            continue
+        # A live run has the real values of env files, of which a lock may keep only services.
+        labels = {} if files.keep_secrets else find_label_variables(service.environment)
+        pools, has_template = _find_pools(config, service, programs, files, labels | hosts)
+        upstreams, lookups, is_complete = _keep_service_names(pools, config)
+        found[service.name] = ProxyConfig(
+            program=next(iter(programs.values())),
+            sources=sources,
+            variables=variables if has_template else None,
+            upstreams=upstreams,
+            lookups=lookups,
+            is_complete=is_complete,
+        )
     return found
 
 
 def _find_pools(
-    config: Config, service: ServiceConfig, programs: Mapping[Mount, Program], files: Files
-) -> Iterator[Pool]:
+    config: Config,
+    service: ServiceConfig,
+    programs: Mapping[Mount, Program],
+    files: Files,
+    hosts: Mapping[str, str],
+) -> tuple[list[Pool], bool]:
+    """Return the pools of a service, and True if a template with the variables `hosts` was read."""
     is_official = find_known_image(service.image).is_web_server
+    pools = []
+    has_template = False
     for program in dict.fromkeys(programs.values()):
         syntax = _SYNTAXES.get(program)
         if syntax is None:
-            yield UNKNOWN_POOL
+            pools.append(UNKNOWN_POOL)
             continue
         mounted = MountedFiles(list_mounts(config, service), files)
         own = (mount for mount in programs if programs[mount] == program)
         loaded = [file for mount in own for file in mounted.list_loaded(mount)]
         texts, missing = _read_with_includes(_select_roots(loaded), syntax, mounted)
-        yield from syntax.find_pools(texts)
+        for index, file in enumerate(texts):
+            if program == "nginx" and file.path.endswith(".template"):
+                texts[index] = file._replace(text=fill_template(file.text, hosts))
+                has_template = True
+        pools += _limit_addresses(syntax.find_pools(texts))
         if not mounted.is_complete or any(_may_hide_routes(name, is_official) for name in missing):
-            yield UNKNOWN_POOL
+            pools.append(UNKNOWN_POOL)
+    return pools, has_template
 
 
 def _select_roots(loaded: Sequence[Mount]) -> Sequence[Mount]:
@@ -111,7 +138,7 @@ def _select_roots(loaded: Sequence[Mount]) -> Sequence[Mount]:
 
 def _read_with_includes(
     loaded: Sequence[Mount], syntax: _Syntax, mounted: MountedFiles
-) -> tuple[list[str], set[str]]:
+) -> tuple[list[ConfigFile], set[str]]:
     """Return the texts of some files and of all that they include, and the names not read."""
     texts = []
     missing = set()
@@ -121,17 +148,20 @@ def _read_with_includes(
         if file.target.endswith((".json", ".yml", ".yaml")):
             missing.add(file.target)
             continue
-        texts.append(mounted.read(file))
-        for pattern in dict.fromkeys(syntax.list_includes(texts[-1])):
+        text = mounted.read(file)
+        includes = {}
+        for pattern in dict.fromkeys(syntax.list_includes(text)):
             # Caddy resolves a relative path against the file, and nginx against its root.
             folders = (posixpath.dirname(file.target), _NGINX_ROOT)
             places = [posixpath.normpath(posixpath.join(folder, pattern)) for folder in folders]
             included = mounted.find(places[0]) or mounted.find(places[1])
             pending += [other for other in included if other not in known]
             known.update(included)
+            includes[pattern] = [other.target for other in included]
             if not included:
                 missing.add(pattern)
-    return texts, missing.difference(*map(syntax.list_snippets, texts))
+        texts.append(ConfigFile(file.target, text, includes))
+    return texts, missing.difference(*(syntax.list_snippets(file.text) for file in texts))
 
 
 def _may_hide_routes(name: str, is_official: bool) -> bool:
@@ -145,31 +175,56 @@ def _limit_addresses(pools: Iterator[Pool]) -> list[Pool]:
     kept: list[Pool] = []
     count = 0
     for pool in pools:
-        count += len(pool.addresses) or 1
+        count += (len(pool.addresses) or 1) + len(pool.guards)
         if count > _MAX_ADDRESSES:
             return [*kept, UNKNOWN_POOL]
         kept.append(pool)
     return kept
 
 
-def _keep_service_names(pools: Sequence[Pool], config: Config) -> tuple[tuple[Upstream, ...], bool]:
-    """Return the hosts of the pools that can name a service, and True if no other address can."""
-    upstreams = []
+def _keep_service_names(
+    pools: Sequence[Pool], config: Config
+) -> tuple[tuple[Upstream, ...], tuple[str, ...], bool]:
+    """Return the upstreams and lookups that can name a service, and True if nothing else can."""
+    guards: dict[Upstream, list[str]] = {}
+    lookups: list[str] = []
     is_complete = all(pool.addresses for pool in pools)
-    for addresses, is_resolved_once in pools:
-        hosts = []
-        for address in addresses:
-            host = "localhost" if address.startswith((":", "[::1]")) else parse_host(address)
-            if _OWN_CONTAINER.fullmatch(host):
-                continue
-            if _may_name_service(host, config):
-                hosts.append(host)
-            elif not _PUBLIC_HOST.fullmatch(host):
-                is_complete = False  # a variable, a node's address, or another stack's alias
+    for pool in pools:
+        hosts, are_all_known = _select_hosts(pool.addresses, config)
+        if pool.role == "lookup":
+            lookups += hosts
+            continue
+        is_complete &= are_all_known
         if hosts:
-            unique = tuple(dict.fromkeys(hosts))
-            upstreams.append(Upstream(hosts=unique, is_resolved_once=is_resolved_once))
-    return tuple(dict.fromkeys(upstreams)), is_complete
+            upstream = Upstream(
+                hosts=hosts, is_resolved_once=pool.is_resolved_once, is_guard=pool.role == "guard"
+            )
+            guards.setdefault(upstream, []).extend(_select_hosts(pool.guards, config)[0])
+    upstreams = tuple(
+        upstream.model_copy(update={"guards": tuple(dict.fromkeys(asked))})
+        for upstream, asked in guards.items()
+    )
+    kept = ProxyConfig(upstreams=upstreams).kept_hosts
+    return (
+        upstreams,
+        tuple(host for host in dict.fromkeys(lookups) if host not in kept),
+        is_complete,
+    )
+
+
+def _select_hosts(addresses: Sequence[str], config: Config) -> tuple[tuple[str, ...], bool]:
+    """Return the hosts that can name a service, and True if no other address can."""
+    hosts = []
+    are_all_known = True
+    for address in addresses:
+        host = "localhost" if address.startswith((":", "[::1]")) else parse_host(address)
+        if _OWN_CONTAINER.fullmatch(host):
+            continue
+        if _may_name_service(host, config):
+            hosts.append(host)
+        elif not _PUBLIC_HOST.fullmatch(host):
+            are_all_known = False  # a variable, a node's address, or another stack's alias
+    return tuple(dict.fromkeys(hosts)), are_all_known
 
 
 def _may_name_service(host: str, config: Config) -> bool:
@@ -178,13 +233,18 @@ def _may_name_service(host: str, config: Config) -> bool:
     name, has_suffix, suffix = full_name.partition(".")
     if not has_suffix:
         return _LABEL.fullmatch(name) is not None
+    networks = [DEFAULT_NETWORK, *(network.name or key for key, network in config.networks)]
+    # The network's real name may begin with the name of the stack.
+    is_on_network = any(f"_{suffix}".endswith(f"_{network.lower()}") for network in networks)
+    is_qualified = is_on_network and all(map(_LABEL.fullmatch, (name, suffix)))
+    return is_qualified or full_name in _list_declared_names(config)
+
+
+def _list_declared_names(config: Config) -> list[str]:
+    """Return the lowercase names and aliases of a stack's services."""
     declared = [service.name for service in config.services]
     for service in config.services:
         declared += [
             alias for _, settings in service.networks if settings for alias in settings.aliases
         ]
-    networks = [DEFAULT_NETWORK, *(network.name or key for key, network in config.networks)]
-    # The network's real name may begin with the name of the stack.
-    is_on_network = any(f"_{suffix}".endswith(f"_{network.lower()}") for network in networks)
-    is_qualified = is_on_network and all(map(_LABEL.fullmatch, (name, suffix)))
-    return is_qualified or full_name in map(str.lower, declared)
+    return [name.lower() for name in declared]

@@ -107,6 +107,12 @@ EXAMPLES = {
         "api",
         http="upstream pool { server api; }",
     ),
+    "nginx: an unused upstream block": nginx(
+        f"{RESOLVER} location / {{ set $to api; proxy_pass http://$to; }}",
+        "api",
+        http="upstream old { server blog; }",
+        once=False,
+    ),
     "caddy: files only": caddy("respond 204"),
     "caddy: two sites": caddy(
         "reverse_proxy /a* api:80\n@b path /b\nreverse_proxy @b http://blog:8080", "api", "blog"
@@ -158,6 +164,20 @@ EXAMPLES = {
     "haproxy: a template": haproxy(
         f"{LISTEN} server-template api- 2 tasks.api:80 resolvers docker init-addr libc,none",
         "tasks.api",
+        once=False,
+    ),
+    "haproxy: resolvers without init-addr": haproxy(
+        f"{LISTEN} server one api:80 resolvers docker", "api", once=False
+    ),
+    "haproxy: an init-addr that replaces the default": haproxy(
+        f"{LISTEN} server one api:80 init-addr last,libc",
+        "api",
+        defaults="default-server resolvers docker init-addr none",
+        once=False,
+    ),
+    "haproxy: an address in init-addr": haproxy(
+        f"{LISTEN} default-server init-addr libc,0.0.0.0\n server one api:80 resolvers docker",
+        "api",
         once=False,
     ),
     "haproxy: resolvers in the defaults": haproxy(

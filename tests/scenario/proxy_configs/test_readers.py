@@ -7,6 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from simswarm.scenario.proxy_configs import caddy, haproxy, nginx
+from simswarm.scenario.proxy_configs.includes import ConfigFile
 from simswarm.scenario.proxy_configs.pools import parse_host
 from simswarm.scenario.secrets_configs import MAX_BYTES
 from tests.integration.traffic.deployments import format_config
@@ -166,7 +167,7 @@ def configurations(draw):
 @given(configurations())
 def test_layout_and_comments_do_not_matter(configuration):
     program, hosts, text = configuration
-    pools = READERS[program].find_pools([text])
+    pools = READERS[program].find_pools([ConfigFile("main", text)])
     assert {parse_host(address) for pool in pools for address in pool.addresses} == set(hosts)
 
 
