@@ -22,7 +22,7 @@ class Diary:
         self.entries: list[tuple[float, str]] = []
         self.now = 0
 
-    def perform(self, number, event):
+    def perform(self, number, event, turn):
         self.entries.append((self.now / SECOND, event.note.text if event.note else event.verb))
         return event
 

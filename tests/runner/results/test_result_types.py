@@ -63,7 +63,7 @@ def test_the_documented_tables_are_current():
 def test_the_result_of_a_run_has_the_declared_keys_and_types(run):
     assert_conforms(run.result, schema.Result)
     absent = set(schema.Result.__annotations__) - set(run.result)
-    assert absent == {"interrupted", "hunt", "live", "passed_seeds", "spared"}
+    assert absent == {"interrupted", "hunt", "live", "passed_seeds", "spared", "turns"}
     assert run.result["data_left_behind"]
     assert run.result["unmet_premises"]
 

@@ -118,3 +118,18 @@ events: [{{id: loss, at: 10s, crash: w1}}]
 expect: [{{eventually: {condition}, after: {after}, within: {within}}}]
 """)
     assert run.verdict == verdict
+
+
+@pytest.mark.parametrize("later", ["", ", {at: 20s, label: {m1: {unused: 'yes'}}}"])
+def test_a_spread_that_a_rollout_of_constraints_ends_fails_whatever_happens_meanwhile(later):
+    deploy = "{replicas: 8, update_config: {parallelism: 1, delay: 40s}}"
+    update = "{service: web, constraints: [node.hostname != w3, node.hostname != w2]}"
+    run = simswarm.run(f"""\
+simswarm: 1
+begin: converged
+cluster: {{managers: 1, workers: 3}}
+stack: {{services: {{web: {{image: 'web:1', deploy: {deploy}}}}}}}
+events: [{{id: pin, at: 1s, update: {update}}}{later}]
+expect: [spread: {{service: web, by: node, max_difference: 2, after: pin, within: 5s}}]
+""")
+    assert run.verdict == "fail"

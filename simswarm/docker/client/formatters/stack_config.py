@@ -18,7 +18,7 @@ from simswarm.docker.units import format_go_duration, natural_sort_key
 from simswarm.swarm.base.values import Value
 
 _SECTIONS = ("networks", "volumes", "secrets", "configs")
-_HIDDEN = ("data", "unreadable", "unused", "oom_score_adj")
+_HIDDEN = ("data", "unreadable", "written_file", "relative_source", "unused", "oom_score_adj")
 _DURATIONS = (
     "delay", "interval", "monitor", "start_interval", "start_period", "stop_grace_period",
     "timeout", "window",
