@@ -75,17 +75,8 @@ def redact_secret_options(
     A secret is reduced to `--env NAME`, which takes its value from the environment. A secret in
     another setting is replaced by its fingerprint, which gives the same simulation.
     """
-    from simswarm.files.secret_values import is_secret, replace_secrets_in_line
-    from simswarm.scenario.model.copy import HIDDEN_PREFIX, extract_fingerprint
-    from simswarm.scenario.redaction import redact
+    from simswarm.files.secret_values import is_secret
     from simswarm.scenario.text.settings import split_path
-
-    def hide(name: str, secret: str) -> str:
-        return (
-            secret
-            if extract_fingerprint(secret)
-            else redact(name, secret.encode(), prefix=HIDDEN_PREFIX)
-        )
 
     harmless = []
     shown = []
@@ -99,11 +90,19 @@ def redact_secret_options(
             harmless.append(rest)
             shown += names
         else:
-            harmless.append(replace_secrets_in_line(word, hide))
+            harmless.append(mask_option(word))
     for word in assignments or ():
         name, _, value = word.partition("=")
         shown.append(name if is_secret(name, value) else word)
     return harmless, shown
+
+
+def mask_option(text: str) -> str:
+    """Return the text of an option with the fingerprints that the loader gives its secrets."""
+    from simswarm.files.secret_values import replace_secrets_in_line
+    from simswarm.scenario.loading.secret_mask import SecretMask
+
+    return replace_secrets_in_line(text, SecretMask().add_variable)
 
 
 def _split_secrets(assignment: str) -> tuple[str, list[str]]:

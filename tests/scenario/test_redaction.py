@@ -45,6 +45,8 @@ def assert_same_inference(redacted, inline):
         ("DSN=host=db password=hunter2", 1),
         ("STORE=me:hunter2@tcp(db:3306)/app", 1),
         ("ZK1=zk1", 1),
+        ("TOKEN_SERVICE_ADDR=db:8080", 1),
+        (f"BROKER_KEY={URL}", 1),
         ("MEMBERS=tasks.db", 1),
         ("HOSTS=zk1:2181,zk2:2181", 1),
         ("WAIT_HOSTS=zk1:2181,zk2:2181", 2),
@@ -79,8 +81,10 @@ def test_settings_that_are_analyzed_stay_readable():
     assert redact("TRAEFIK_PROVIDERS_SWARM_EXPOSEDBYDEFAULT", b"false") == "false"
 
 
-def test_no_part_of_a_password_gets_its_own_fingerprint():
-    assert len(redact("DB_PASSWORD", b"hunter:2024")) == 6
+@pytest.mark.parametrize("name", ["DB_PASSWORD", "EMAIL_HOST_PW", "SSH_HOST_KEY", "REDIS_AUTH"])
+@pytest.mark.parametrize("value", [b"otter52b", b"hunter:2024", b"tasks.db"])
+def test_no_part_of_a_password_gets_its_own_fingerprint(name, value):
+    assert len(redact(name, value)) == 6
 
 
 def test_requests_fail_without_a_database_that_only_a_secret_names():
