@@ -57,7 +57,8 @@ def list_checks(run: Run) -> list[CheckResult]:
     ]
     is_explained = any(check.verdict == run.verdict for check in checks)
     if not checks or (run.verdict != "pass" and not is_explained):
-        reason = run.why_undecided or "; ".join(map(str, run.unmet_premises))
+        reasons = [str(premise) for premise in run.unmet_premises]
+        reason = "; ".join(reasons or [item.message for item in run._list_objections()])
         checks.append(CheckResult(WHOLE_RUN, run.verdict, reason))
     return checks
 

@@ -14,6 +14,7 @@ import re
 from collections.abc import Callable
 from typing import TypeAlias
 
+from simswarm.hunt.swarm.deadlines import postpone_deadlines
 from simswarm.hunt.swarm.failures import Failure, RunOutcome
 from simswarm.hunt.swarm.simplifications import FAULTS, ScenarioShrinker
 from simswarm.runner.faults.budget import keeps_quorum
@@ -90,8 +91,12 @@ def _find_hit_nodes(scenario: Scenario, is_drawn: Callable[[Event], bool]) -> di
 def _prolong(scenario: Scenario, position: int, factor: int) -> Scenario:
     """Return the scenario with an open end, and with the `for` of one event multiplied."""
     events = list(scenario.events)
-    if (duration := events[position].undo_after) is not None:
-        events[position] = events[position].model_copy(update={"undo_after": factor * duration})
+    event = events[position]
+    if (duration := event.undo_after) is not None:
+        events[position] = event.model_copy(update={"undo_after": factor * duration})
+        # A deadline that began after the fault must not begin during it: no stack could meet it.
+        end = (event.at or 0) + duration
+        scenario = postpone_deadlines(scenario, end, by=(factor - 1) * duration)
     return scenario.model_copy(update={"events": tuple(events), "until": None})
 
 

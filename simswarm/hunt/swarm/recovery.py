@@ -161,13 +161,13 @@ def _run_recovery(
     candidates = _build_expectations(scenario, services, end, delay, limit)
     expect = (Expectation.model_validate(entry) for entry in candidates if entry["name"] in names)
     due = select_events_until(end, scenario.events)
-    events = (_stop_repeating(event, end) for event in due if not _is_permanent_damage(event))
+    events = (_stop_repeating(event, end) for event in due if not is_permanent_damage(event))
     changes = {"until": None, "events": tuple(events), "expect": tuple(expect)}
     longer = scenario.model_copy(update=changes)
     return Recovery(longer, run_scenario(longer))
 
 
-def _is_permanent_damage(event: Event) -> bool:
+def is_permanent_damage(event: Event) -> bool:
     """Return True for a random fault that never ends: no stack can get a destroyed disk back."""
     match event.action:
         case actions.Crash(lose="disk"):
