@@ -4,7 +4,7 @@ title: A partition leaves the old leader in the minority
 question: >-
   Two of five managers, including the leader, are partitioned from the rest. Can that cause a split brain?
 stack: ./docker-stack.yml
-cluster: {managers: 5, workers: 4, nodes: {w3: {labels: {disk: ssd}}}}
+cluster: {managers: 5, workers: 4, leader: m1, nodes: {w3: {labels: {disk: ssd}}}}
 events:
   - {id: cut, at: 30s, partition: [[m1, m2, w1, w2], [m3, m4, m5, w3, w4]], for: 60s}
   - {id: minority, at: 35s, docker: --host m1 service scale web=2}

@@ -4,7 +4,7 @@ title: Random fault injection that preserves quorum
 question: >-
   Does a service survive two minutes of random faults, as long as a majority of the managers stays healthy?
 stack: ./docker-stack.yml
-cluster: {managers: 5, workers: 6, zones: [a, b, c], nodes: {w1: {labels: {disk: ssd}}}}
+cluster: {managers: 5, workers: 6, leader: m1, zones: [a, b, c], nodes: {w1: {labels: {disk: ssd}}}}
 nemesis:
   between: 20s..140s
   every: 3s..12s

@@ -2,42 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 if TYPE_CHECKING:
     from simswarm.runner.expectations.checker import ExpectationResult
-    from simswarm.runner.results.coverage import FaultCoverage
     from simswarm.runner.results.run import Run
     from simswarm.runner.results.schema import Spared
     from simswarm.swarm.base.trace.scenario import Verdict
 
 SeedVerdicts: TypeAlias = "Mapping[int, Verdict]"
 """The verdict of each seed with which a scenario was run."""
-
-
-class SeedSummary(NamedTuple):
-    """The part of a run that the report needs if another seed's run is shown."""
-
-    seed: int
-    verdict: Verdict
-    expectations: Sequence[ExpectationResult]
-    coverage: FaultCoverage
-    failed_run: Run | None
-    """The whole run if it has failed, because it may then be the one that is shown."""
-
-
-def summarize_seed(run: Run) -> SeedSummary:
-    """Return the summary of a finished run."""
-    from simswarm.runner.results.coverage import measure_coverage
-
-    return SeedSummary(
-        seed=run.seed,
-        verdict=run.verdict,
-        expectations=run.expectations,
-        coverage=measure_coverage(run),
-        failed_run=run if run.verdict == "fail" else None,
-    )
 
 
 def estimate_percent(now: int, end: int, first_length: int) -> int:
@@ -82,10 +57,10 @@ class SeedTrial(NamedTuple):
     """The outcome of running a scenario with several seeds."""
 
     reported: Run
-    """The run of the lowest seed that has failed, or else that of the first seed."""
+    """The run that decides the verdict; see `SeedSeries.conclude`."""
     verdicts: SeedVerdicts
     was_interrupted: bool
     worst: Mapping[int, SeedResult]
     """After a pass with several seeds, each expectation's smallest margin, by its index."""
     spared: Spared | None
-    """After a pass, what the faults could have hit but did with no seed, if anything."""
+    """After a pass, what the faults have spared with every seed, and no expectation names."""

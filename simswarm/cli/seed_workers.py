@@ -13,8 +13,9 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from simswarm.cli.running import Interrupted, defer_interrupts
-from simswarm.cli.seed_trial import SeedSummary, estimate_percent, summarize_seed
+from simswarm.cli.seed_trial import estimate_percent
 from simswarm.cli.state import state
+from simswarm.runner.seeds import SeedSummary, summarize_seed
 
 if TYPE_CHECKING:
     from simswarm.parallel.executor import SharedMemory
@@ -115,9 +116,9 @@ def _run_seed(
     with plant_scenario_bug(scenario):
         summary = summarize_seed(runner.run(publish))
     _get_bytes(percentages)[seed] = 100
-    if summary.failed_run is None:
+    if summary.run is None:
         return summary
-    return summary._replace(failed_run=_detach_run(summary.failed_run))
+    return summary._replace(run=_detach_run(summary.run))
 
 
 def _get_bytes(memory: SharedMemory) -> memoryview:

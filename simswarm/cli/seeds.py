@@ -6,24 +6,19 @@ the results of the seeds are taken in their order, in whichever order they finis
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
-from contextlib import AbstractContextManager, closing, nullcontext, suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
+from itertools import chain, islice
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
-from simswarm.cli.progress import show_seed_progress
+from simswarm.cli.progress import show_extra_seed_progress, show_seed_progress
 from simswarm.cli.running import RunStoppedEarly, run_with_progress
-from simswarm.cli.seed_trial import (
-    SeedResult,
-    SeedSummary,
-    SeedTrial,
-    estimate_percent,
-    summarize_seed,
-)
+from simswarm.cli.seed_trial import SeedResult, SeedTrial, estimate_percent
 from simswarm.cli.seed_workers import SeedWorkers, start_seed_workers
 from simswarm.cli.show import print_header
 from simswarm.cli.state import state
-from simswarm.runner.seeds import SEEDS, find_deciding_result
+from simswarm.runner.seeds import EXTRA_SEEDS, SEEDS, SeedSeries, SeedSummary, summarize_seed
 
 if TYPE_CHECKING:
     from simswarm.parallel.user_function import PackedStrategy
@@ -35,96 +30,108 @@ LONG_RUN_SECONDS = 1.0
 
 
 def try_seeds(scenario: Scenario) -> SeedTrial:
-    """Run a scenario with `SEEDS` until its verdict is certain, and print the report's header.
+    """Run a scenario with seeds until its verdict is certain, and print the report's header.
 
     Ctrl-C keeps the runs that have finished.
     An error is raised as by `run_with_progress`, below a header that names its seed.
     """
-    from simswarm.runner.results.coverage import find_spared
+    from simswarm.runner.results.coverage import find_spared_and_unnamed
 
-    trial = _Trial(scenario)
+    series = SeedSeries(scenario)
+    trial = _Trial(series)
     was_interrupted = False
     try:
-        with closing(trial.run_seeds()) as results:
-            find_deciding_result(results)
+        trial.run_seeds()
     except RunStoppedEarly as stopped:
-        trial.add(stopped.run)
+        series.add(summarize_seed(stopped.run))
         was_interrupted = True
     except KeyboardInterrupt:
-        if trial.first_run is None:
+        if not series.summaries:
             raise
         was_interrupted = True
     except Exception:
         print_header(scenario, trial.current_seed)
         raise
-    assert trial.first_run is not None
-    # After Ctrl-C, the workers may have results that the trial hasn't reached.
-    finished = trial.summaries | trial.workers.collect_finished()
-    summaries = [finished[seed] for seed in sorted(finished)]
-    reported = find_deciding_result(summaries).failed_run or trial.first_run
+    if was_interrupted:  # The workers may have results that the trial hasn't reached.
+        series.summaries |= trial.workers.collect_finished()
+    reported = series.conclude()
     print_header(scenario, reported.seed)
+    summaries = [series.summaries[seed] for seed in sorted(series.summaries)]
     verdicts = {summary.seed: summary.verdict for summary in summaries}
     if reported.verdict != "pass":
-        tried = {seed: verdict for seed, verdict in verdicts.items() if seed <= reported.seed}
-        return SeedTrial(reported, tried, was_interrupted, worst={}, spared=None)
-    worst = _find_worst_results([summary for summary in summaries if summary.verdict == "pass"])
-    spared = find_spared([summary.coverage for summary in summaries])
-    return SeedTrial(reported, verdicts, was_interrupted, worst, spared)
+        return SeedTrial(reported, verdicts, was_interrupted, worst={}, spared=None)
+    spared = find_spared_and_unnamed(scenario, series.list_coverage())
+    return SeedTrial(reported, verdicts, was_interrupted, _find_worst_results(summaries), spared)
 
 
 class _Trial:
-    """Runs the seeds, and keeps their results also if Ctrl-C or an error ends that."""
+    """Runs the seeds of a series, which keeps their results also if Ctrl-C ends that."""
 
-    def __init__(self, scenario: Scenario) -> None:
-        self._scenario = scenario
-        self._strategy = _pack_strategy_function(scenario)
+    def __init__(self, series: SeedSeries) -> None:
+        self._series = series
+        self._scenario = series.scenario
+        self._strategy = _pack_strategy_function(series.scenario)
+        self._seconds = 0.0
+        self._length = 0
+        """The real time of the first run in seconds, and its simulated time in nanoseconds."""
         self.current_seed = SEEDS[0]
-        self.first_run: Run | None = None
-        self.summaries: dict[int, SeedSummary] = {}
         self.workers = SeedWorkers()
 
-    def add(self, run: Run) -> None:
-        """Keep the result of a run of this process."""
-        self.summaries[run.seed] = summarize_seed(run)
-        self.first_run = self.first_run or run
+    def run_seeds(self) -> None:
+        """Add the result of each seed that the series chooses, in order."""
+        seeds = self._series.choose_seeds()
+        first = run_with_progress(self._scenario, next(seeds), None)
+        self._series.add(summarize_seed(first))
+        self._seconds = first.result["timing"]["wall_seconds"]
+        self._length = round(first.result["simulated_seconds"] * 1e9)
+        # Workers start only once a seed is needed, and each group of seeds has its own.
+        if (seed := next(seeds, None)) is not None:
+            self._run_usual_seeds(islice(chain([seed], seeds), len(SEEDS) - 1))
+        if (seed := next(seeds, None)) is not None:
+            self._run_extra_seeds(chain([seed], seeds))
 
-    def run_seeds(self) -> Generator[SeedSummary]:
-        """Yield the result of each seed in order. Closing the generator ends the workers."""
-        first = run_with_progress(self._scenario, SEEDS[0], None)
-        self.add(first)
-        yield self.summaries[first.seed]
-        seconds = first.result["timing"]["wall_seconds"]
-        length = round(first.result["simulated_seconds"] * 1e9)
+    def _run_usual_seeds(self, seeds: Iterator[int]) -> None:
         with (
-            self._start_workers(seconds, length) as self.workers,
-            show_seed_progress(SEEDS, waited=seconds) as report,
+            self._start_workers(SEEDS[1:]) as self.workers,
+            show_seed_progress(SEEDS, waited=self._seconds) as report,
         ):
-            for seed in SEEDS[1:]:
-                self.current_seed = seed
-                if (summary := self.workers.wait_for(seed, report)) is not None:
-                    self.summaries[seed] = summary
-                else:
-                    self.add(self._run_here(seed, length, report))
-                yield self.summaries[seed]
+            for seed in seeds:
+                self._add_result(seed, report)
                 report(seed, 100)
 
-    def _start_workers(self, seconds: float, length: int) -> AbstractContextManager[SeedWorkers]:
+    def _run_extra_seeds(self, seeds: Iterator[int]) -> None:
+        with (
+            self._start_workers(EXTRA_SEEDS) as self.workers,
+            show_extra_seed_progress(EXTRA_SEEDS[-1]) as show,
+        ):
+
+            def report(*_: int) -> None:
+                show(self.current_seed, self._series.gaps[0].subject)
+
+            for seed in seeds:
+                self._add_result(seed, report)
+
+    def _add_result(self, seed: int, report: Callable[[int, int], None]) -> None:
+        self.current_seed = seed
+        report(seed, 0)
+        summary = self.workers.wait_for(seed, report)
+        self._series.add(summary or summarize_seed(self._run_here(seed, report)))
+
+    def _start_workers(self, seeds: Sequence[int]) -> AbstractContextManager[SeedWorkers]:
         """Start workers if the first run has taken long, and the scenario can be sent to them."""
         is_portable = self._scenario.cluster.strategy.function is None or self._strategy is not None
-        if seconds < LONG_RUN_SECONDS or state.is_in_browser or not is_portable:
+        if self._seconds < LONG_RUN_SECONDS or state.is_in_browser or not is_portable:
             return nullcontext(SeedWorkers())
-        return start_seed_workers(self._scenario, self._strategy, SEEDS[1:], length)
+        return start_seed_workers(self._scenario, self._strategy, seeds, self._length)
 
-    def _run_here(self, seed: int, length: int, report: Callable[[int, int], None]) -> Run:
+    def _run_here(self, seed: int, report: Callable[[int, int], None]) -> Run:
+        def report_time(now: int, end: int) -> None:
+            report(seed, estimate_percent(now, end, self._length))
+
         scenario = self._scenario
         if self._strategy is not None:
             scenario = scenario.with_strategy(self._strategy.load())
-        return run_with_progress(
-            scenario,
-            seed,
-            None,
-            repetition_progress=lambda now, end: report(seed, estimate_percent(now, end, length)),
-        )
+        return run_with_progress(scenario, seed, None, repetition_progress=report_time)
 
 
 def _pack_strategy_function(scenario: Scenario) -> PackedStrategy | None:

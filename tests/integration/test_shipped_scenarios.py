@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import re
 
 import pytest
 
 import simswarm
+from simswarm.cli import seeds
+from simswarm.cli.app import run as run_command
 from simswarm.cli.show import format_impact
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.viewer.run_data import RunDataBuilder
@@ -63,6 +66,14 @@ def test_a_shipped_scenario_passes_and_its_reports_agree(name):
     assert_table_plot_viewer_and_availability_agree(name, run)
     if SHIPPED[name].parent.name == "teaching":
         assert_page_is_small_and_agrees_with_the_run(run)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", SHIPPED)
+def test_a_shipped_scenario_passes_with_all_its_seeds(name, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(seeds, "LONG_RUN_SECONDS", math.inf)  # The tests already use every core.
+    assert run_command(["run", name, "-q"]) == 0, capsys.readouterr().out
 
 
 def assert_table_plot_viewer_and_availability_agree(name, run):

@@ -342,7 +342,7 @@ def seeded(tmp_path_factory):
     ("name", "outcome", "code"),
     [
         ("lucky", "FAILED", 1),
-        ("later-undecided", "PASSED", 0),
+        ("later-undecided", "FAILED", 3),
         ("undecided-then-failed", "FAILED", 1),
         ("first-undecided", "FAILED", 3),
         ("own-seed", "PASSED", 0),

@@ -13,6 +13,7 @@ from itertools import zip_longest
 from simswarm.runner.results.bundle import META, RESULT, TRACE, VIEWS, Bundle
 from simswarm.runner.results.changes import ChangedValue, find_changes
 from simswarm.runner.results.run import Run
+from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.scenario import DesiredCountChanged, ExpectationDecided
 
@@ -28,6 +29,15 @@ _NOT_REPEATABLE = (
     "warnings",
 )
 """Keys of a result that depend on the installation, or on files and runs outside the bundle."""
+
+
+def restore_verdict_of_seeds(bundle: Bundle, replay: Run) -> None:
+    """Give a replay the unmet premises that the other seeds of its saved run have shown."""
+    stored = bundle.result
+    if replay.verdict == "pass" and replay.seed in stored.get("passed_seeds", ()):
+        premises = [UnmetPremise(**premise) for premise in stored.get("unmet_premises", ())]
+        if premises:
+            replay._add_unmet_premises(premises)
 
 
 def verify_bundle(bundle: Bundle, replay: Run) -> list[str]:

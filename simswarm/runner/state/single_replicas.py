@@ -34,8 +34,8 @@ class SingleReplicas:
         self._view = view
         self.hit: set[str] = set()
         """The services whose replica was running or starting on an affected node."""
-        self.missed: set[str] = set()
-        """The services whose replica ran elsewhere, although an affected node was suitable."""
+        self.missed: dict[str, frozenset[str]] = {}
+        """The services whose replica ran elsewhere, with the affected nodes that were suitable."""
         self._paused_at: dict[str, Instant] = {}
         """Node id → the time at which its availability changed from active to pause."""
 
@@ -81,8 +81,11 @@ class SingleReplicas:
                 # A replica that is still starting can't be selected as a target instead.
                 elif task.status.state is TaskState.RUNNING:
                     current = replace(task, spec=service.service.spec.task)
-                    if any(self._could_run_on(node, current) for node in nodes):
-                        self.missed.add(service.name)
+                    if suitable := {
+                        node.name for node in nodes if self._could_run_on(node, current)
+                    }:
+                        earlier = self.missed.get(service.name, frozenset())
+                        self.missed[service.name] = earlier | suitable
 
     def _could_run_on(self, node: Node, task: Task) -> bool:
         """Return True if the scheduler could have placed a task on a node without other tasks."""

@@ -148,16 +148,17 @@ def scenarios_that_depend_on_placement(draw):
 
 @pytest.mark.slow
 @given(scenarios_that_depend_on_placement())
-@example(build_scenario(5, "w5", "m1"))  # a pass with an undecided seed
+@example(build_scenario(5, "w5", "m1"))  # a later seed is undecided
 @example(build_scenario(5, "w4", "m1"))  # a failure of the last seed, after an undecided one
 @settings(max_examples=6, suppress_health_check=[HealthCheck.function_scoped_fixture])
 def test_the_verdict_of_a_plain_run_follows_from_those_of_its_seeds(capsys, scenario):
     verdicts = {seed: simswarm.run(scenario, seed).verdict for seed in range(1, 6)}
     failed = [seed for seed in verdicts if verdicts[seed] == "fail"]
+    open_seeds = [seed for seed in verdicts if verdicts[seed] == "undecided"]
     if verdicts[1] != "pass":
         reported = last = 1
     else:
-        reported, last = (failed[0], failed[0]) if failed else (1, 5)
+        reported, last = (failed[0], failed[0]) if failed else (min(open_seeds, default=1), 5)
     tried = [verdicts[seed] for seed in range(1, last + 1)]
     Path("drawn.yaml").write_text(json.dumps(scenario))
     code = run_command(["run", "drawn.yaml", "--format", "json"])
@@ -166,5 +167,5 @@ def test_the_verdict_of_a_plain_run_follows_from_those_of_its_seeds(capsys, scen
     assert code == {"pass": 0, "fail": 1, "undecided": 3}[verdicts[reported]]
     assert result["seed"] == reported
     assert result["passed_seeds"] == [n for n, verdict in enumerate(tried, 1) if verdict == "pass"]
-    undecided = tried[1:].count("undecided")
+    undecided = sum(seed <= last and seed != reported for seed in open_seeds)
     assert (f"; {undecided} seed" in report.splitlines()[-1]) == (undecided > 0)

@@ -1,4 +1,4 @@
-"""A pass of `simswarm run` says what no seed has tested: the leader, or a single replica."""
+"""A pass of `simswarm run` says what the faults have spared: the leader, or a single replica."""
 
 from __future__ import annotations
 
@@ -161,7 +161,7 @@ def test_a_starting_replica_can_be_hit_but_is_no_target(node, hit):
     events = f"{{at: 1s, docker: {create}}}, {{at: 2s, crash: {node}}}"
     images = {"shop/db:1": {"pull": "20s"}}
     coverage = measure_coverage(simswarm.run(build_scenario(events, images=images), 1))
-    assert (coverage.hit_replicas, coverage.missed_replicas) == (hit, set())
+    assert (coverage.hit_replicas, coverage.missed_replicas) == (hit, {})
 
 
 @pytest.mark.parametrize(
@@ -242,8 +242,10 @@ def test_generated_stacks_agree_with_an_oracle(number):
 
 
 def test_one_seed_that_hits_is_enough():
-    first = FaultCoverage(frozenset({"follower"}), frozenset(), frozenset({"db", "cache", "mq"}))
-    second = FaultCoverage(frozenset({"leader"}), frozenset({"mq"}), frozenset())
+    first = FaultCoverage(
+        frozenset({"follower"}), frozenset(), dict.fromkeys(["db", "cache", "mq"])
+    )
+    second = FaultCoverage(frozenset({"leader"}), frozenset({"mq"}), {})
     assert find_spared([first]) == {"leader": True, "services": ["cache", "db", "mq"]}
     both = pickle.loads(pickle.dumps([first, second]))
     assert find_spared(both) == {"leader": False, "services": ["cache", "db"]}
