@@ -75,11 +75,12 @@ def test_pipelines_get_the_worst_seed_without_a_failure(cli, worst):
     assert annotation.endswith(line)
 
 
-def test_an_undecided_seed_is_never_the_worst(cli):
+def test_an_undecided_seed_is_reported_instead_of_the_worst(cli):
     event = """{when: "time >= 1.0 && time < 5.0 && tasks['web.1'].node == 'w2'", note: spared}"""
-    result = json.loads(cli(OUTAGE.replace("events:", f"events:\n  - {event}"), "--format", "json"))
-    assert len(result["passed_seeds"]) < len(SEEDS)
-    assert result["expectations"][1]["worst"] == {"seed": 1, "measured": 0, "margin": 30}
+    text = OUTAGE.replace("events:", f"events:\n  - {event}")
+    result = json.loads(cli(text, "--format", "json", code=3))
+    assert sorted([result["seed"], *result["passed_seeds"]]) == list(SEEDS)
+    assert "worst" not in result["expectations"][1]
 
 
 def test_a_failure_or_a_single_seed_has_no_worst_seed(cli):
