@@ -65,6 +65,7 @@ def fork_scenario(
         input_files=(*scenario.origin.input_files, *changed.origin.input_files),
         file_warnings=warnings,
         unused_variables={},
+        inherited_images=changed.origin.inherited_images,
         is_changed=True,
     )
     for copied, known in zip(changed.events, scenario.events, strict=False):

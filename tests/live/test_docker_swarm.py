@@ -471,6 +471,40 @@ until: 55s
 @pytest.mark.live
 @pytest.mark.soak
 @pytest.mark.parametrize("swarm", ["docker", "simswarm"])
+def test_the_rules_for_releases_give_the_simulated_premises(machine, tmp_path, swarm):
+    text = """
+begin: converged
+cluster: {managers: 1, workers: 0}
+stack: &stack
+  services:
+    web:
+      image: simswarm-test/absent:1
+      deploy: {endpoint_mode: dnsrr, update_config: {failure_action: continue}}
+    api: {image: "simswarm-test/absent:1", deploy: {endpoint_mode: dnsrr}}
+images: {"simswarm-test/absent:2": {exit: {after: 3s, code: 3}}}
+events:
+  - {id: same, at: 1s, deploy: {stack: *stack}}
+  - {id: crashing, at: 4s, update: {service: web, image: "simswarm-test/absent:2"}}
+  - {id: good, at: 4s, update: {service: api, force: true}}
+  - id: unplaced
+    at: 4s
+    docker: service create --name new --constraint node.role==worker simswarm-test/absent:1
+  - {at: 25s, container: {target: api.1, exit: 1}}
+expect: [{at_end: "true"}]
+until: 30s
+"""
+    scenario = scenario_of(tmp_path, text)
+    folder = StateFolder("docker-test", tmp_path / "live")
+    for run in (simswarm.run(scenario), run_live(scenario, folder, LiveOptions(swarm), print)):
+        same, crashing, unplaced = (premise.message for premise in run.unmet_premises)
+        assert same.startswith("it changed no service")
+        assert crashing == "the release of web crashes: a new task exited with 3"
+        assert unplaced.startswith("the release of new never ran")
+
+
+@pytest.mark.live
+@pytest.mark.soak
+@pytest.mark.parametrize("swarm", ["docker", "simswarm"])
 def test_two_named_stacks_run_under_the_chosen_leader(machine, tmp_path, swarm):
     text = """
 begin: converged

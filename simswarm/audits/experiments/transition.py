@@ -121,8 +121,13 @@ class Transition:
         if images:
             scenario["images"] = scenario.get("images", {}) | images
         start = self.old.first_event_time
+        running = self.old.audit_input.scenario.services
         events = [
-            {"at": format_duration(start), "deploy": {"stack": new.stacks[stack.name]}}
+            {
+                "at": format_duration(start),
+                "deploy": {"stack": new.stacks[stack.name]},
+                **({"may_fail": True} if all(spec in running for spec in stack.services) else {}),
+            }
             for stack in new.scenario.stack
             if stack.services
         ]

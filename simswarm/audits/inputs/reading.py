@@ -251,7 +251,7 @@ def _add_declarations(audit_input: AuditInput, reading: Reading, *, is_older: bo
     declarations = read_stack_declarations(reading)
     if declarations.problems and not is_older:
         raise ScenarioErrors(sort_problems(declarations.problems))
-    data = declarations.add_to_scenario(audit_input.data)
+    data = _name_tags_of_images(declarations.add_to_scenario(audit_input.data), reading.scenario)
     if declarations.applications:
         try:
             load_data(deepcopy(replace(audit_input, data=data | {"traffic": []}).scenario_data))
@@ -327,6 +327,21 @@ def _describe_public_ports(reading: Reading) -> Iterator[str]:
                 source = stack.sources[min(remark.file, len(stack.sources) - 1)]
                 place = source.document.place((*source.base, *remark.path))
                 yield f"{place.file}:{place.line}: {remark.message}"
+
+
+def _name_tags_of_images(data: JsonObject, audited: Scenario) -> JsonObject:
+    """Replace each entry of `images` that has no tag with entries for the tags that it describes.
+
+    The experiments add settings to these entries, which would otherwise end their inheritance.
+    """
+    written = data.get("images", {})
+    images = dict(written)
+    for spec in audited.services:
+        name = find_matching_image_name(spec.task.container.image, audited.images)
+        if (source := audited.origin.inherited_images.get(name)) in written:
+            images[name] = written.get(name, {}) | written[source]
+            images.pop(source, None)
+    return data | {"images": images} if images else data
 
 
 def _describe_other_image_tags(entries: Collection[str], audited: Scenario) -> Iterator[str]:

@@ -12,6 +12,7 @@ from typing import Any
 
 from simswarm.files.yamltext import FloatWithText, ZeroPaddedInt, parse_plain_scalar
 from simswarm.scenario.loading.default_cluster import choose_capacity
+from simswarm.scenario.loading.inheritance import with_explicit_images, without_inherited_images
 from simswarm.scenario.loading.missing import find_missing_settings
 from simswarm.scenario.model import Cluster, Event, Scenario
 
@@ -25,6 +26,7 @@ def format_locked_scenario(scenario: Scenario) -> str:
 
     Defaults that count as assumptions are not filled in.
     """
+    scenario = without_inherited_images(scenario)
     data = scenario.model_dump(exclude_none=True)
     if not scenario.assumed and not scenario.origin.assumes:
         del data["x-assumed"]
@@ -47,6 +49,7 @@ def format_scenario(
 
     `overrides` are top-level keys to add or replace, in scenario syntax.
     """
+    scenario = with_explicit_images(scenario)
     data = scenario.model_dump(exclude_none=True, exclude_defaults=True)
     if "seed" in scenario.model_fields_set:
         data["seed"] = scenario.seed  # even the default, or `simswarm run` would try other seeds

@@ -223,7 +223,9 @@ class ImageBehaviour(FrozenModel):
         faults = [name for name in steps if isinstance(getattr(self, name), str)]
         if self.exit is not None and self.exit.code:
             faults.append("exit")
-        return self.model_copy(update={name: getattr(ImageBehaviour(), name) for name in faults})
+        # The removed settings become unset, because their defaults are assumptions.
+        kept = {name: getattr(self, name) for name in self.model_fields_set.difference(faults)}
+        return self.model_construct(**kept)
 
     def with_change(self, change: ImageChange) -> Self:
         """Return a copy of this image behavior with the changes of an `image` event applied."""

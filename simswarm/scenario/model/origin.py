@@ -46,6 +46,8 @@ class Origin:
     """The variables that are part of an env file's values, which a locked scenario has expanded."""
     empty_variables: tuple[str, ...] = field(default=(), compare=False)
     """The variables that stacks and env files refer to, and that have no value or default."""
+    inherited_images: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """Maps each entry of `images` that the loader has added to the entry that it stems from."""
     assumes: bool = field(default=False, compare=False)
     """True if the scenario has no `cluster` section, so that cluster settings are inferred."""
     is_changed: bool = field(default=False, compare=False)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.runner.progress.crashes import infer_program_errors
 from simswarm.sweeps.notes import describe_run
 
 pytestmark = pytest.mark.slow
@@ -129,3 +130,69 @@ def test_a_recording_with_a_broken_release_replays_with_a_pass():
 def test_a_sweep_says_why_its_runs_are_undecided():
     run = simswarm.run(build_scenario(BAD.replace("web:bad", "web:crash")))
     assert describe_run(run)[0].startswith("event 'bad': the release of web crashes: a new task")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "outcome"),
+    [
+        ("web:bad", "never started"),
+        ("--constraint node.labels.a==b web:1", "never ran: new.1 is pending"),
+        ("--mode global --constraint node.labels.a==b web:1", "never ran: no ready"),
+    ],
+)
+@pytest.mark.parametrize(
+    "rest", ["", "nemesis: {between: 1m..2m, every: 20s, for: 2s, pick: [pause]}"]
+)
+def test_a_new_service_that_never_runs_fails_despite_later_events(arguments, outcome, rest):
+    create = f"{{at: 2s, docker: 'service create --name new {arguments}'}}"
+    (premise,) = list_premises(create, "{at: 30s, scale: {web: 3}}", rest=rest)
+    assert premise.startswith(f"event 1 (docker): the release of new {outcome}")
+
+
+def test_a_release_that_ends_short_of_tasks_fails_unless_an_event_follows():
+    create = (
+        "{at: 2s, docker: 'service create --name new --replicas 4 --replicas-max-per-node 1 a'}"
+    )
+    (premise,) = list_premises(create)
+    assert "the release of new ends short of tasks: new is running 3 of 4 tasks" in premise
+    assert list_premises(create, "{at: 30s, crash: w1}") == []
+
+
+def test_a_version_that_exits_with_0_and_stays_down_fails():
+    update = "{at: 2s, docker: 'service update --restart-condition none --args \"sleep 20\" db'}"
+    (premise,) = list_premises(update)
+    assert "ends short of tasks" in premise
+    assert "add `one_shot: [db]`" in premise
+
+
+@pytest.mark.parametrize("action", ["pause", "rollback", "continue"])
+@pytest.mark.parametrize(("image", "verdict"), [("db:2", "pass"), ("web:bad", "undecided")])
+def test_a_one_shot_service_succeeds_by_completing(action, image, verdict):
+    update = f"{{at: 2s, update: {{service: db, image: '{image}'}}}}"
+    settings = {
+        "stack.services.db.deploy.restart_policy.condition": "none",
+        "stack.services.db.deploy.update_config.failure_action": action,
+    }
+    run = simswarm.run(build_scenario(update, rest="one_shot: [db]"), set=settings)
+    assert run.verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("later", "crashes"),
+    [
+        ("update: {service: web, image: 'web:crash'}", True),
+        ("update: {service: web, force: true}", False),
+        ("container: {target: web.1, exit: 1}", False),
+        ("container: {target: web.1, unhealthy: true}", False),
+        ("crash: running(web), for: 5s", False),
+        ("crash: {target: w1, graceful: true}, for: 30s", False),
+        ("crash: {target: w1, containers: run}, for: 5s", False),
+        ("crash: w2, for: 40s", False),
+    ],
+)
+def test_the_exits_that_a_live_run_infers_are_those_that_a_simulated_engine_knows(later, crashes):
+    rest = "applications: {web: {needs: {db: exit}}}\nuntil: 3m"
+    run = simswarm.run(build_scenario(GOOD, f"{{at: 1m, {later}}}", rest=rest))
+    inferred = infer_program_errors(run._records)
+    assert any("crashes" in premise.message for premise in run.unmet_premises) == crashes
+    assert bool(inferred) == crashes
