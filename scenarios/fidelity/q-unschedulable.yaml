@@ -26,7 +26,7 @@ events:
   - {at: 55s, docker: service create --name mix --replicas 1 --reserve-cpu 1 --constraint node.role==worker lab/web:v1}
   - {at: 59s, docker: service scale cpu=2}
   - {at: 74s, docker: service update --reserve-memory 10M mem}
-  - {at: 76s, docker: service create --name gen --replicas 1 --generic-resource gpu=1 lab/web:v1}
+  - {at: 76s, docker: service create --name gen --replicas 1 --generic-resource gpu=1 lab/web:v1, may_fail: true}
 until: 80s
 expect:
   - {name: room was used, at_end: services.mem.running == 1}
