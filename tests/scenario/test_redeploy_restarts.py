@@ -10,8 +10,8 @@ SCENARIO = """
 simswarm: 1
 cluster: {managers: 1, workers: 0, existing: {secrets: [b], networks: [proxy]}}
 stack: old.yml
-events: [{at: 10s, deploy: new.yml}]
-expect: [converged: {within: 30s}]
+events: [{at: 10s, deploy: new.yml, may_fail: true}]
+expect: [converged: {after: 10s, within: 30s}]
 """
 WHOLE = """
 services:

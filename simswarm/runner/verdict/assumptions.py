@@ -95,8 +95,14 @@ def find_image_entries(images: Iterable[str], scenario: Scenario) -> Iterator[st
         spec.task.container.image for stack in scenario.all_stacks for spec in stack.services
     }
     for image in images:
-        entry = find_matching_image_name(image, scenario.images)
+        entry = _find_written_entry(image, scenario)
         yield entry if entry in scenario.images else find_matching_image_name(entry, written)
+
+
+def _find_written_entry(image: str, scenario: Scenario) -> str:
+    """Return the entry in which to change an image; an entry of its own would end inheritance."""
+    entry = find_matching_image_name(image, scenario.images)
+    return scenario.origin.inherited_images.get(entry, entry)
 
 
 def format_image_key(image: str, field: str) -> str:
@@ -166,7 +172,7 @@ def _get_assumed_sigterm(image: str, scenario: Scenario, services: Services) -> 
     reactions = {
         forecast_service(service.spec, scenario).sigterm
         for service in services
-        if image == find_matching_image_name(service.spec.task.container.image, [image])
+        if image in find_image_entries([service.spec.task.container.image], scenario)
     }
     return "ignore" if reactions == {"ignore"} else DEFAULT_SIGTERM
 
@@ -179,7 +185,7 @@ def _find_one_shot_assumptions(scenario: Scenario, services: Services) -> Iterat
         behaviour = scenario.behaviour(service.spec)
         is_stated = behaviour.exit is not None or behaviour.job is not None
         if not (is_stated or forecast_service(service.spec, scenario).is_interpreted):
-            image = find_matching_image_name(service.spec.task.container.image, scenario.images)
+            image = _find_written_entry(service.spec.task.container.image, scenario)
             time = str(serialize_distribution(ONE_SHOT_TIME))
             yield Assumption(format_image_key(image, "job"), time, f"{name} runs once")
 
@@ -221,7 +227,7 @@ def _list_assumed_data_facts(spec: ServiceSpec, scenario: Scenario) -> Iterator[
     reason = "as in the well-known image"
     data = find_service_data(spec.name, container, scenario)
     stated = scenario.image(container.image)
-    name = find_matching_image_name(container.image, scenario.images)
+    name = _find_written_entry(container.image, scenario)
     if data.directories and data.image.holds and stated.holds is None:
         yield Assumption(format_image_key(name, "holds"), data.image.holds, reason)
     paths = [directory.path for directory in data.directories if directory.is_exact]

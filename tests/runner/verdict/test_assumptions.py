@@ -53,10 +53,6 @@ def test_the_result_lists_the_assumptions_that_the_scenario_does_not_state(updat
         'images["shop/web:1.0"].listen=2s',
         'images["shop/web:1.0"].sigterm=drop',
         'images["shop/web:1.0"].pull=2s',
-        'images["shop/web:2.0"].listen=2s',
-        'images["shop/web:2.0"].sigterm=drop',
-        'images["shop/web:2.0"].pull=2s',
-        'images["shop/web:2.0"].start=500ms',
         "applications.web.takes=10ms",
         "applications.web.capacity=null (no limit)",
         "traffic.0.balancer={check: 2s, failures: 3}",
@@ -76,7 +72,8 @@ def test_a_locked_scenario_has_the_same_assumptions(update):
     assert assumed(simswarm.run(update.lock())) == assumed(update)
 
 
-def test_sigterm_bears_on_a_verdict_only_if_a_container_was_stopped(update):
+def test_sigterm_bears_on_a_verdict_only_if_a_container_was_stopped():
+    update = simswarm.run(UPDATE, set={'images["shop/web:2.0"]': {}})
     assert keys(assumed(update)) - keys(update.assumptions) == {'images["shop/web:2.0"].sigterm'}
 
 

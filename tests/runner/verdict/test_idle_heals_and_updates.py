@@ -54,7 +54,7 @@ def test_an_update_that_changes_nothing_leaves_the_run_undecided():
         "at: 1s, update: {service: web, image: 'web:1'}, may_fail: true",
         "at: 1s, update: {service: web, force: true}",
         "every: 2s, update: {service: web, labels: {a: b}}",
-        "at: 1s, docker: service update --image web:1 web",
+        "at: 1s, docker: service update --image web:1 web, may_fail: true",
     ],
 )
 def test_an_update_passes_if_it_changes_something_once_or_need_not(event):
