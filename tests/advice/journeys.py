@@ -84,10 +84,9 @@ def follow_hints(stack: Stack, directory: Path, seeds: Sequence[int] = FURTHER_S
 
 
 def is_good_enough(journeys: Sequence[Journey]) -> bool:
-    """Return True if nine of ten journeys pass, and at most one of them not with further seeds."""
-    passes = sum(journey.failure is None for journey in journeys)
+    """Return True if all journeys pass, and at most one of them not with further seeds."""
     lucky = sum(journey.further_failure is not None for journey in journeys)
-    return 10 * passes >= 9 * len(journeys) and lucky <= 1
+    return all(journey.failure is None for journey in journeys) and lucky <= 1
 
 
 def _type_command(command: str) -> _Output:
@@ -134,6 +133,9 @@ def _obey(orders: Sequence[Order], stack: Stack) -> bool:
             for name in order.services:
                 placement = _descend(compose, "services", name, "deploy", "placement")
                 placement.update(_parse(order.setting))
+        elif order.kind == "health":
+            for name in order.services:
+                compose["services"][name].update(_parse(order.setting))
         elif order.kind == "label":
             for name in order.services:
                 label, value = order.setting.split("=")

@@ -8,12 +8,13 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import product
 from typing import Literal, NamedTuple, TypeAlias
 
-Kind: TypeAlias = Literal["audit", "replicas", "placement", "label", "accept"]
+Kind: TypeAlias = Literal["audit", "replicas", "placement", "health", "label", "accept"]
 
 _SETTINGS: dict[Kind, re.Pattern[str]] = {
     "audit": re.compile(r"simswarm audit .*"),
     "replicas": re.compile(r"replicas: \d+"),
     "placement": re.compile(r"max_replicas_per_node: \d+"),
+    "health": re.compile(r"healthcheck: \{.*\}"),
     "label": re.compile(r"traefik\.[\w.]+=true"),
     "accept": re.compile(r"unless_down"),
 }

@@ -16,7 +16,7 @@ from tests.advice.stacks import generate_stack
     ("number", "obeyed"),
     [
         pytest.param(5, ["audit"], id="unpinned database"),
-        pytest.param(11, ["replicas", "label"], id="single replicas behind Traefik"),
+        pytest.param(3, ["replicas", "label"], id="single replicas behind Traefik"),
     ],
 )
 def test_the_hints_lead_from_init_to_a_pass(tmp_path, number, obeyed):
@@ -26,7 +26,7 @@ def test_the_hints_lead_from_init_to_a_pass(tmp_path, number, obeyed):
 
 
 @pytest.mark.soak
-def test_nine_of_ten_stacks_pass_within_three_runs(tmp_path_factory):
+def test_all_stacks_pass_within_three_runs(tmp_path_factory):
     journeys = [
         follow_hints(generate_stack(Random(number)), tmp_path_factory.mktemp(f"stack{number}-"))
         for number in range(30)
