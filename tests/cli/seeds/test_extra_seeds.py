@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import math
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -14,7 +16,6 @@ from simswarm.cli.app import run as run_command
 from simswarm.parallel import executor
 from simswarm.runner.results.coverage import FaultCoverage, Gap, find_gaps
 from simswarm.scenario.loading.load import load_scenario
-from tests.testing.test_testing_plugin import run as run_pytest
 
 NAMED_NODE = """\
 simswarm: 1
@@ -127,6 +128,11 @@ def test_the_leader_is_a_gap_while_another_seed_may_hit_it(action, settings, see
     assert gaps == ([Gap(0, None)] if is_gap else [])
 
 
+def run_pytest():
+    command = [sys.executable, "-m", "pytest", "test.swarm.yaml"]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+
 @pytest.fixture
 def cli(capsys, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -151,7 +157,7 @@ def test_a_further_seed_finds_the_failure_with_any_number_of_cores(cli, text):
     seed = int(re.search(r"failed with seed (\d+); seeds 1 to \d+ passed", report)[1])
     assert seed > 5
     assert cli(text, cores=2)[:2] == (code, report)
-    assert f"\nwith seed {seed}\n" in run_pytest(Path.cwd()).stdout
+    assert f"\nwith seed {seed}\n" in run_pytest()
 
 
 @pytest.mark.slow
@@ -174,7 +180,7 @@ def test_a_gap_that_no_seed_closes_is_an_unmet_premise_with_the_line_to_add(cli)
     assert "  again     simswarm run test.swarm.yaml\n" in report
     assert run_command(["replay", "last", "--verify"]) == 0
     assert run_command(["replay", "last"]) == 3
-    assert f"undecided  {premise}" in run_pytest(Path.cwd()).stdout
+    assert f"undecided  {premise}" in run_pytest()
 
     assert cli(ALWAYS_SPARED.replace("crash: w1", "crash: [w1, running(db)]"))[0] == 1
     code, report, _ = cli(ALWAYS_SPARED.replace("crash: w1", "crash: w1, may_fail: true"))
