@@ -1,7 +1,10 @@
-"""Writes small deployments with a proxy and its configuration file."""
+"""Writes and runs small deployments with a proxy and its configuration file."""
 
+import simswarm
 from simswarm.scenario.loading.write import format_scenario_data
 
+APP = {"image": "app:1"}
+HIDDEN = {"image": "acme/nginx:1", "ports": ["80:80"]}
 CONFIGS = {
     "nginx": ("nginx:1.27", "/etc/nginx/conf.d/default.conf"),
     "caddy": ("caddy:2", "/etc/caddy/Caddyfile"),
@@ -45,3 +48,18 @@ def write_scenario(folder, services, **keys):
     path = folder / "scenario.yaml"
     path.write_text(format_scenario_data(data))
     return path
+
+
+def run(folder, services, targets, *, stopped=(), **keys):
+    """Send a flow to each target, and expect that none of its requests fails."""
+    flows = [target if isinstance(target, dict) else {"to": target} for target in targets]
+    defaults = {
+        "traffic": [{"name": flow["to"], "rate": "1/s", **flow} for flow in flows],
+        "events": [{"at": "3s", "scale": dict.fromkeys(stopped, 0)}] if stopped else [],
+        "expect": [{"availability": {"flow": flow["to"], "failed_requests": 0}} for flow in flows],
+    }
+    return simswarm.run(write_scenario(folder, services, **(defaults | keys)), seed=1)
+
+
+def list_verdicts(result):
+    return [expectation.verdict for expectation in result.expectations]

@@ -6,11 +6,15 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-import simswarm
-from tests.integration.traffic.deployments import CONFIGS, build_proxy, write_scenario
+from tests.integration.traffic.deployments import (
+    APP,
+    CONFIGS,
+    HIDDEN,
+    build_proxy,
+    list_verdicts,
+    run,
+)
 
-APP = {"image": "app:1"}
-HIDDEN = {"image": "acme/nginx:1", "ports": ["80:80"]}
 TRAEFIK = {
     "image": "traefik:v3.6",
     "command": ["--providers.swarm"],
@@ -19,21 +23,6 @@ TRAEFIK = {
     "deploy": {"placement": {"constraints": ["node.role == manager"]}},
 }
 SITES = ("api", "blog", "shop")
-
-
-def run(folder, services, targets, *, stopped=(), **keys):
-    """Send a flow to each target, and expect that none of its requests fails."""
-    flows = [target if isinstance(target, dict) else {"to": target} for target in targets]
-    defaults = {
-        "traffic": [{"name": flow["to"], "rate": "1/s", **flow} for flow in flows],
-        "events": [{"at": "3s", "scale": dict.fromkeys(stopped, 0)}] if stopped else [],
-        "expect": [{"availability": {"flow": flow["to"], "failed_requests": 0}} for flow in flows],
-    }
-    return simswarm.run(write_scenario(folder, services, **(defaults | keys)), seed=1)
-
-
-def list_verdicts(result):
-    return [expectation.verdict for expectation in result.expectations]
 
 
 @pytest.mark.slow

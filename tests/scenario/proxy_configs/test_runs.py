@@ -7,8 +7,15 @@ from simswarm.scenario.entry_points import list_entry_flows
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.programs.reachability import find_unknown_hosts, find_unreachable_hosts
 from simswarm.scenario.programs.services import Services
-from tests.integration.traffic.deployments import build_proxy, write_scenario, write_stack
-from tests.integration.traffic.test_sites import APP, HIDDEN, list_verdicts, run
+from tests.integration.traffic.deployments import (
+    APP,
+    HIDDEN,
+    build_proxy,
+    list_verdicts,
+    run,
+    write_scenario,
+    write_stack,
+)
 
 GUARDED = {
     "caddy": "a.example {\nforward_auth login:80\nreverse_proxy api:80\n}\n"
