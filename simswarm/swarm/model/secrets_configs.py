@@ -22,6 +22,7 @@ SECRET_PROVIDER = "secretprovider"
 FINGERPRINT_LENGTH = 6
 SECRET_SIZE_LIMIT = 500 * 1024
 """Secrets must be smaller than this many bytes. Source: swarmkit api/validation/secrets.go."""
+CONFIG_SIZE_LIMIT = 1000 * 1024
 
 
 _PLACEHOLDER_PREFIX = b"\0stand-in:"

@@ -24,6 +24,7 @@ from simswarm.swarm.manager.controlapi.listing import (
 )
 from simswarm.swarm.model.objects import Config, Secret, SecretOrConfig, Service
 from simswarm.swarm.model.secrets_configs import (
+    CONFIG_SIZE_LIMIT,
     SECRET_SIZE_LIMIT,
     Reference,
     SecretOrConfigKind,
@@ -59,7 +60,7 @@ class _SecretOrConfigRules(NamedTuple):
 
 RULES: Mapping[SecretOrConfigKind, _SecretOrConfigRules] = {
     "secret": _SecretOrConfigRules(Secret, SECRET_SIZE_LIMIT),
-    "config": _SecretOrConfigRules(Config, 1000 * 1024),
+    "config": _SecretOrConfigRules(Config, CONFIG_SIZE_LIMIT),
 }
 
 

@@ -1,0 +1,204 @@
+"""A value is hidden if its name says so, however it is attached or quoted."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from pathlib import Path
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+import simswarm
+from simswarm.scenario.loading.load import load_locked, load_scenario, read_scenario
+from simswarm.scenario.loading.write import format_locked_scenario
+from simswarm.scenario.programs.inference import infer_applications
+from simswarm.scenario.programs.traefik.settings import extract_provider_options
+from simswarm.swarm.model.secrets_configs import CONFIG_SIZE_LIMIT
+
+NAMES = ["password", "DB_PASSWORD", "smtp_password", "apiKey", "client_secret", "auth-token"]
+QUOTED = [
+    'serve --{name} "{value}"',
+    "serve --{name}='{value}'",
+    "{name}='{value}' pg_dump -h db",
+    'export {name}="{value}"; serve',
+    'sh -c "serve --{name} \\"{value}\\""',
+    '{{"user": "me", "{name}": "{value}"}}',
+    '{{"db":{{"{name}":"{value}"}}}}',
+    'echo "{{\\"{name}\\": \\"{value}\\"}}"',
+    "rails['{name}'] = '{value}'",
+    "['{name}' => '{value}']",
+    "define('DB_PASSWORD', '{value}');",
+    "<db><{name}>{value}</{name}></db>",
+    "db:\n  {name}: {value}\n  port: 5432\n",
+    "[db]\r\n{name} = {value}\r\n",
+    "db:\n  {name}: |\n    {value}\n  port: 5432\n",
+]
+WORDS = [
+    "serve --{name} {value}",
+    "serve -{name} {value} --fast",
+    "serve -Ddb.{name}={value}",
+    "{{user: me, {name}: {value}}}",
+    "curl -H 'Authorization: Bearer {value}' api",
+    'curl -H "X-Api-Key: {value}" api',
+    "post https://hooks.slack.com/services/T0/B0/{value}",
+    "connect postgres://me:{value}@db/shop",
+    "admin:$apr1$salt${value}",
+]
+IN_FILES = [
+    "{name}={value}\n",
+    "# {name} = {value}\n",
+    "port 6379\nrequirepass {value}\n",
+    "  stats auth admin:{value}\n",
+    'proxy_set_header Authorization "Basic {value}";\n',
+    "-----BEGIN PRIVATE KEY-----\n{value}\n-----END PRIVATE KEY-----\n",
+]
+words = st.text("abcXYZ019", max_size=8).map(lambda tail: f"tulip{tail}")
+phrases = st.text("ab Z9,;=@:&é", max_size=8).map(lambda middle: f"tulip{middle}tulip")
+
+
+def fill(forms, values):
+    return st.builds(str.format, st.sampled_from(forms), name=st.sampled_from(NAMES), value=values)
+
+
+texts = fill(QUOTED, phrases) | fill(WORDS, words)
+
+
+@pytest.fixture(autouse=True, scope="module")
+def project(tmp_path_factory):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(tmp_path_factory.mktemp("project"))
+        yield
+
+
+def build(web, config=None, **keys):
+    stack = {"services": {"web": {"image": "w:1", **web}}}
+    if config is not None:
+        Path("app.conf").write_bytes(config.encode())
+        stack["services"]["web"].setdefault("configs", ["app"])
+        stack["configs"] = {"app": {"file": "app.conf"}}
+    return {"simswarm": 1, "cluster": {"managers": 1, "workers": 0}, "stack": stack, **keys}
+
+
+def get_config(scenario):
+    return scenario.stack[0].config.configs[0][1].data
+
+
+def assert_hidden(scenario):
+    lock = format_locked_scenario(scenario)
+    embedded = map(base64.b64decode, re.findall(r"base64: \"?([\w+/=]+)", lock))
+    assert "tulip" not in lock + repr(list(embedded))
+    assert format_locked_scenario(load_locked(lock)) == lock
+
+
+@given(texts, st.sampled_from(["command", "environment", "labels", "event"]))
+def test_a_named_value_is_hidden_in_every_text(text, place):
+    escaped = text.replace("$", "$$")
+    data = {
+        "command": build({"command": ["sh", "-c", escaped]}),
+        "environment": build({"environment": {"SETTINGS": escaped}}),
+        "labels": build({"labels": {"note": escaped}}),
+        "event": build({}, events=[{"at": "1s", "update": {"service": "web", "env": {"A": text}}}]),
+    }[place]
+    assert_hidden(load_scenario(data))
+
+
+@settings(max_examples=60)
+@given(texts | fill(IN_FILES, words))
+def test_a_config_changes_exactly_if_its_password_does(text):
+    first, same, other = (
+        load_scenario(build({}, content))
+        for content in (text, text, text.replace("tulip", "tulips"))
+    )
+    assert_hidden(first)
+    assert get_config(first) == get_config(same) != get_config(other)
+
+
+@pytest.mark.parametrize("as_list", [False, True])
+@pytest.mark.parametrize(
+    ("key", "value"),
+    [
+        ("traefik.http.middlewares.a.basicauth.users", "me:{SHA}tulip=,you:$$2y$$05$$Tulip"),
+        ("traefik.http.middlewares.a.headers.customrequestheaders.Authorization", "Basic tulip"),
+    ],
+)
+def test_the_credentials_in_traefiks_labels_are_hidden(key, value, as_list):
+    labels = [f"{key}={value}"] if as_list else {key: value}
+    scenario = load_scenario(build({"deploy": {"labels": labels}}))
+    assert re.fullmatch("hidden-[0-9a-f]{6}", dict(scenario.services[0].labels)[key])
+
+
+def test_the_config_of_a_command_is_masked():
+    Path("new.conf").write_text("password = tulip\n")
+    assert_hidden(
+        load_scenario(build({}, events=[{"at": "1s", "docker": "config create new new.conf"}]))
+    )
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        'password = {{ secret "db" }}\n',
+        'PASSWORD="$(cat /run/secrets/db)"\nTOKEN=${TOKEN}\n',
+        "ssl_certificate_key /etc/key.pem;\nproxy_pass http://web:80;\nserver_tokens off;\n",
+        'middlewares: ["auth", "gzip"]\nauth:\n  enabled: true\n',
+        "serve --token-file token --no-password db --api-key --verbose\n",
+    ],
+)
+def test_a_config_without_a_written_secret_is_unchanged(text):
+    assert get_config(load_scenario(build({}, text))) == text.encode()
+
+
+@pytest.mark.parametrize(
+    ("path", "text"),
+    [
+        ("traefik.toml", "[providers.swarm]\nnetwork = 'edge'\n[metrics]\npassword = 123456\n"),
+        ("traefik.yml", "providers:\n  swarm: {network: edge}\nmetrics:\n  token: 123456\n"),
+    ],
+)
+def test_traefik_reads_the_same_options_from_a_masked_config(path, text):
+    scenario = load_scenario(build({}, text))
+    masked, real = (
+        extract_provider_options(path, t) for t in (get_config(scenario), text.encode())
+    )
+    assert b"123456" not in get_config(scenario)
+    assert masked.splitlines()[1:] == real.splitlines()[1:] != []
+    assert_hidden(scenario)
+
+
+def test_a_masked_config_of_a_proxy_has_the_same_routes():
+    text = """server { location / {
+        proxy_set_header Authorization "Basic tulip";
+        proxy_pass http://me:tulip@db:80;
+    } location /auth {
+        proxy_pass http://auth;
+    } }"""
+    mount = {"source": "app", "target": "/etc/nginx/conf.d/app.conf"}
+    data = build({"image": "nginx:1", "ports": ["80:80"], "configs": [mount]}, text)
+    data["stack"]["services"] |= {"db": {"image": "d:1"}, "auth": {"image": "a:1"}}
+    real = read_scenario(json.dumps(data), {}, keep_secrets=True)[0].scenario
+    masked = load_locked(format_locked_scenario(load_scenario(data)))
+    assert_hidden(masked)
+    assert masked.stack[0].proxy_configs == real.stack[0].proxy_configs
+    assert masked.stack[0].proxy_configs["web"].upstreams
+    assert infer_applications(masked).applications == infer_applications(real).applications
+
+
+@pytest.mark.slow
+def test_a_config_at_the_size_limit_stays_valid():
+    text = "password = tulip\n".ljust(CONFIG_SIZE_LIMIT - 1, "#")
+    assert len(get_config(load_scenario(build({}, text)))) == len(text)
+
+
+@pytest.mark.parametrize(("password", "failed"), [("tulip", set()), ("cedar", {1})])
+def test_docker_refuses_to_change_only_the_password_of_a_config(password, failed):
+    data = build({}, "password = tulip\n", until="5s")
+    Path("next.conf").write_text(f"password = {password}\n")
+    later = {**data["stack"], "configs": {"app": {"file": "next.conf"}}}
+    events = [
+        {"at": "0s", "deploy": {"shop": data["stack"]}},
+        {"at": "3s", "deploy": {"shop": later}},
+    ]
+    assert simswarm.run(data | {"stack": None, "events": events}).failed_events == failed
