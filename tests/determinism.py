@@ -50,7 +50,7 @@ from tests.digests import (
     read_baseline,
     shipped,
 )
-from tests.paths import ROOT
+from tests.paths import ROOT, use_fixed_key
 from tests.pythons import list_tested_versions
 
 IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))
@@ -261,4 +261,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    use_fixed_key()
     sys.exit(main())

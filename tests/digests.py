@@ -26,7 +26,7 @@ from simswarm.report.story.lines import Line
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.model_version import MODEL_VERSION
-from tests.paths import ROOT
+from tests.paths import ROOT, use_fixed_key
 
 PINNED = ROOT / "tests" / "digests.json"
 STORIES = ROOT / "tests" / "stories"
@@ -153,4 +153,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    use_fixed_key()
     sys.exit(main())

@@ -20,7 +20,7 @@ from tempfile import TemporaryDirectory, mkdtemp
 
 from simswarm.swarm.base.model_version import MODEL_VERSION
 from tests.meta.installation import check_commands, check_public_names, check_with_pytest, run
-from tests.paths import ROOT
+from tests.paths import ROOT, use_fixed_key
 from tests.pythons import list_tested_versions
 
 UV = [sys.executable, "-m", "uv", "--quiet"]
@@ -130,4 +130,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    use_fixed_key()
     main()

@@ -395,7 +395,7 @@ def watch(
         raise InvalidUsage("--kind and --node filter records: add --format ndjson")
     folder = _get_state_directory(name, dir)
     world = DockerWorld(folder) if folder.load().kind == "docker" else LiveWorld(folder)
-    secrets = SwarmSecrets(folder, world.hosts)
+    secrets = SwarmSecrets(folder, world.hosts, state.secret_key)
     world.on_applied = secrets.on_applied
     world.restore_time_origin()
     duration = FOREVER if for_ is None else parse_duration_option(for_, "--for")

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, ParamSpec
 import typer
 
 from simswarm.cli.exits import LIVE, InvalidUsage, handle_errors, print_error_and_exit
+from simswarm.cli.state import state
 from simswarm.cli.strategy import apply_strategy_option
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError, StrategyError, Unavailable
 
@@ -108,9 +109,11 @@ def read_live_scenario(file: str, settings: dict[str, Any], strategy: str | None
     from simswarm.runner.support import require_supported_scenario
     from simswarm.scenario.loading.load import read_scenario, require_valid
     from simswarm.scenario.shipped import find_scenario
+    from simswarm.scenario.text.files import NamedFiles
 
     source = find_scenario(file)
-    found, problems = read_scenario(source, settings, keep_secrets=True)
+    named = NamedFiles.for_source(source, key=state.secret_key)
+    found, problems = read_scenario(source, settings, keep_secrets=True, named=named)
     if any(problem.is_error for problem in problems):
         # These errors may quote real values, unlike those that a simulation reports.
         require_valid(*read_scenario(source, settings))

@@ -16,6 +16,7 @@ from simswarm.printable import escape_for_single_line, printable
 
 if TYPE_CHECKING:
     from simswarm.report.pipeline import CiOutcome
+    from simswarm.scenario.secret_key import SecretKey
 
 Format = Literal["text", "json", "ndjson", "junit", "github"]
 FORMATS: tuple[Format, ...] = get_args(Format)
@@ -50,6 +51,15 @@ class State:
         """True once the reader has closed stdout. Commands that only print can stop then."""
         self.viewer_html = ""
         """The page that the static page should display when the command has ended, if any."""
+        self._secret_key: SecretKey | None = None
+
+    @property
+    def secret_key(self) -> SecretKey:
+        """The key for all fingerprints of this invocation, even if it can't be stored."""
+        from simswarm.scenario.secret_key import SecretKey
+
+        self._secret_key = self._secret_key or SecretKey()
+        return self._secret_key
 
     @property
     def shows_progress(self) -> bool:

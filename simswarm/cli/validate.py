@@ -130,7 +130,7 @@ def validate(
     from simswarm.live.validate.procedure import UnsuitableRuns
     from simswarm.runner.results.bundle import DEFAULT_FOLDER
     from simswarm.runner.support import require_spread, require_supported_scenario
-    from simswarm.scenario.loading.load import load_scenario
+    from simswarm.scenario.loading.load import load_runnable_scenario
     from simswarm.scenario.shipped import find_scenario
 
     wanted = _read_columns(columns)
@@ -138,7 +138,7 @@ def validate(
     real_options = {"--on": bool(on), "--runs": runs > 1, "--allow-privileges": allow_privileges}
     _refuse_unused_options(real_options, wanted, bundles, calibrate)
     settings = build_overrides(set, env, env_file)
-    scenario = load_scenario(find_scenario(file), settings, runnable=True)
+    scenario = load_runnable_scenario(find_scenario(file), settings, state.secret_key)
     require_spread(scenario, "validate")
     require_supported_scenario(scenario)
     print_file_warnings(scenario.origin.file_warnings)

@@ -15,6 +15,7 @@ from typing import Annotated, Any
 import typer
 
 from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.state import state
 
 ENV = Annotated[
     list[str] | None,
@@ -102,7 +103,7 @@ def mask_option(text: str) -> str:
     from simswarm.files.secret_values import replace_secrets_in_line
     from simswarm.scenario.loading.secret_mask import SecretMask
 
-    return replace_secrets_in_line(text, SecretMask().add_variable)
+    return replace_secrets_in_line(text, SecretMask(state.secret_key).add_variable)
 
 
 def _split_secrets(assignment: str) -> tuple[str, list[str]]:

@@ -158,6 +158,8 @@ class Playground:
         """The session time from which the latest rewind or restart continued."""
         self.earliest_rewind: Instant = 0
         """The earliest session time to which a rewind keeps the setup of the current lesson."""
+        self.has_reported_other_key = False
+        """True once the user knows that passwords can't be compared with a saved session's."""
         self.replay_progress: float | None = None
         """The completed share of a rewind or restart, or None if none is running."""
         self.before_replacement: list[Callable[[], None]] = []
@@ -258,7 +260,7 @@ class Playground:
                 self.session.recorder.build_scenario(self.session.now), to
             )
             # The simulation holds only placeholders for secrets and the contents of configs.
-            mask = SecretMask(self.session.runner.mask.secrets)
+            mask = SecretMask(scenario.origin.key, self.session.runner.mask.secrets)
             state = ApiState(payloads=self.engines.state.payloads, mask=mask)
             await self._replace_session(scenario, to, state)
 

@@ -14,11 +14,13 @@ from typing import Any
 from simswarm.files.yamltext import Document
 from simswarm.runner.faults import expand
 from simswarm.runner.support import require_supported_scenario
+from simswarm.scenario.loading.fingerprints import has_other_key
 from simswarm.scenario.loading.load import load_locked_with_overrides
 from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.event import TRIGGERS
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.text.settings import FlagValue
 from simswarm.swarm.base.errors import ScenarioError
 from simswarm.swarm.base.time import Duration, format_duration
@@ -35,7 +37,7 @@ def fork_scenario(
     default from the scenario's own, so that the new events don't change them.
 
     Raises:
-        ScenarioError: an event is invalid.
+        ScenarioError: an event is invalid, or has a secret that can't be compared with the run's.
     """
     require_supported_scenario(scenario, scenario.x_mutant)
     if not events:
@@ -56,9 +58,11 @@ def fork_scenario(
     # placeholders for the new events, so that errors in them quote the `--with` option
     empty = tuple(Event.model_validate({"at": format_duration(at), "note": FORK_ID}) for _ in added)
     extended = {"events": (*scenario.events, *empty), "env": scenario.all_variables}
-    changed = load_locked_with_overrides(
-        format_locked_scenario(scenario.model_copy(update=extended)), added, Path()
-    )
+    lock = format_locked_scenario(scenario.model_copy(update=extended))
+    changed = load_locked_with_overrides(lock, added, Path(), scenario.origin.key)
+    if has_other_key(scenario):
+        other = load_locked_with_overrides(lock, added, Path(), SecretKey.generate())
+        _refuse_secrets(changed, other, len(scenario.events))
     warnings = {**scenario.origin.file_warnings, **changed.origin.file_warnings}
     changed._origin = replace(
         scenario.origin,
@@ -76,6 +80,20 @@ def fork_scenario(
     recorded = {"x_digest": scenario.x_digest, "x_model_version": scenario.x_model_version}
     changed = changed.with_strategy(scenario.cluster.strategy)
     return exclude_unused_variables(changed, unused).model_copy(update=recorded)
+
+
+def _refuse_secrets(fork: Scenario, with_other_key: Scenario, first_added: int) -> None:
+    """Refuse a fork whose added events depend on the key, because they send a real secret."""
+    mine, other = (
+        (scenario.copy_of, [event.model_dump() for event in scenario.events[first_added:]])
+        for scenario in (fork, with_other_key)
+    )
+    if mine != other:
+        raise ScenarioError(
+            "--with: this run was saved with another key for its secrets, or by an earlier "
+            "release, so simswarm can't tell whether the event changes a password; "
+            "fork the scenario file instead"
+        )
 
 
 def _is_triggered_by_added_event(event: dict[str, Any], added: Mapping[str, FlagValue]) -> bool:

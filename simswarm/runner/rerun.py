@@ -20,27 +20,31 @@ from simswarm.scenario.loading.load import (
 )
 from simswarm.scenario.loading.write import format_locked_scenario, format_scenario_data
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.secret_key import SecretKey
 
 
-def load_saved_scenario(bundle: Bundle, settings: Settings, seed: int | None) -> Scenario:
+def load_saved_scenario(
+    bundle: Bundle, settings: Settings, seed: int | None, key: SecretKey
+) -> Scenario:
     """Return the scenario of a saved run, which may be someone else's.
 
     Args:
         bundle: The saved run.
         settings: Values that override those of the run, keyed by path.
         seed: The seed of the new run, or None for the scenario's seed.
+        key: The key for the secrets that the settings or later events add.
 
     Raises:
         ScenarioErrors: The scenario or a setting is invalid.
     """
     bundle.load_scenario()  # Only a valid scenario is known to have the right shape.
     lock = _restore_random_choices(bundle)
-    scenario = load_locked(lock)
+    scenario = load_locked(lock, key)
     original = _find_scenario_before_draw(scenario)
     if original is not None and (settings or seed not in (None, scenario.seed)):
         scenario = _draw_faults_again(scenario, original, settings, seed)
     elif settings:
-        scenario = load_untrusted_with_overrides(lock, settings)
+        scenario = load_untrusted_with_overrides(lock, settings, key)
     # Reports would otherwise point to the lines of a file that the user doesn't have.
     return scenario.with_origin(replace(scenario.origin, file=""))
 
@@ -80,7 +84,9 @@ def _draw_faults_again(
     """Apply the settings, and draw new faults. The events that a fork has added stay last."""
     added = saved.events[len(original.events) + len(saved.drawn_events) :]
     undrawn = original.model_copy(update={"events": (*original.events, *added)})
-    changed = load_untrusted_with_overrides(format_locked_scenario(undrawn), settings)
+    changed = load_untrusted_with_overrides(
+        format_locked_scenario(undrawn), settings, saved.origin.key
+    )
     if not added:
         return changed
     count = len(original.events)

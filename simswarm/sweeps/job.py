@@ -31,6 +31,7 @@ from simswarm.runner.results.journal import Row
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_locked_with_overrides
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.text.files import TEXT_NAME
 from simswarm.scenario.text.setting_files import resolve_file_names
 from simswarm.scenario.text.settings import SettingPathError, parse_setting
@@ -71,10 +72,14 @@ class Job(Value, frozen=True):
     """The directory that paths in the cell's values are relative to."""
     functions: tuple[tuple[str, PackedFunction], ...] = ()
     """The measures that are a user's functions, with their names."""
+    key: SecretKey | None = None
+    """The key for the secrets in the files that the cell names. A remote worker has another one."""
 
 
 @lru_cache(maxsize=64)
-def load_cell_scenario(text: str, cell: Cell, base: str = ".") -> Scenario:
+def load_cell_scenario(
+    text: str, cell: Cell, base: str = ".", key: SecretKey | None = None
+) -> Scenario:
     """Parse a self-contained scenario, and apply one combination of grid values to it.
 
     The result is cached, so that all seeds in this process share it.
@@ -82,7 +87,7 @@ def load_cell_scenario(text: str, cell: Cell, base: str = ".") -> Scenario:
     Raises:
         ScenarioError: the settings make it invalid, or it can't run yet.
     """
-    return load_locked_with_overrides(text, cell.settings, Path(base))
+    return load_locked_with_overrides(text, cell.settings, Path(base), key)
 
 
 @contextmanager
@@ -111,7 +116,7 @@ def attribute_errors_to_cell(scenario: Scenario, cell: Cell) -> Iterator[None]:
 
 def run_job(job: Job) -> list[Row]:
     """Run all seeds of a job, and return one row per run."""
-    scenario = load_cell_scenario(job.text, job.cell, job.base)
+    scenario = load_cell_scenario(job.text, job.cell, job.base, job.key)
     functions = dict(job.functions)
     rows: list[Row] = []
     for seed in job.seeds:

@@ -225,7 +225,7 @@ def test_no_output_of_an_audit_has_a_secret_or_an_injected_line(capsys, monkeypa
     options = "--env DB_PASSWORD --format github --fix out/a.yml --save out/a.html --out out -j 1"
     assert run(["audit", "stack.yml", "--nodes", "2", *options.split()]) == 1
     printed = "".join(capsys.readouterr())
-    assert "/srv/hidden-f52fbd" in printed
+    assert re.search("/srv/hidden-[0-9a-f]{6}", printed)
     assert not re.search(r"^\s*::stop", printed, re.MULTILINE)
     saved = [file for file in Path("out").rglob("*") if file.is_file()]
     assert {file.suffix for file in saved} >= {".yml", ".html", ".yaml"}

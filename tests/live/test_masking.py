@@ -19,6 +19,7 @@ from simswarm.live.masking import build_masker
 from simswarm.live.supervisor.real_time import RealTimeWorld
 from simswarm.scenario.loading.load import read_scenario, require_valid
 from simswarm.scenario.masking import SecretMasker
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.trace.committed import TaskStateChanged
 from simswarm.swarm.base.trace.kinds import CLASSES
@@ -141,7 +142,7 @@ def test_the_story_and_watch_mask_the_secrets_of_a_run(capsys, monkeypatch):
 
 
 def test_every_text_of_every_class_of_record_is_masked():
-    mask = SecretMasker([PASSWORD], (), ()).mask
+    mask = SecretMasker([PASSWORD], (), (), SecretKey()).mask
     message = f"bad password {PASSWORD}"
     assert MARK not in mask(message)
     records = [make_full_record(kind, message) for kind in CLASSES]

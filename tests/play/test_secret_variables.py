@@ -68,7 +68,7 @@ def test_a_password_that_is_a_common_word_changes_no_name_image_or_path(tmp_path
     )
     assert transcript.last.output == "content\n"
     _, saved = replay_and_decode(transcript.recording, tmp_path)
-    assert "--name postgres -e POSTGRES_PASSWORD=hidden-a942b3 postgres postgres" in saved
+    assert "--name postgres -e POSTGRES_PASSWORD=hidden-b408fc postgres postgres" in saved
     assert "DB_HOST=postgres" in saved
     assert "PASSWORD=secret" not in saved
     assert "PASSWORD=postgres" not in saved

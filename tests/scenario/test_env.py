@@ -51,7 +51,7 @@ def test_a_locked_run_is_the_same_run_and_holds_no_secret():
     run = simswarm.run(f"simswarm: 1\nenv: {{DB_PASSWORD: hunter2, TAG: 7}}{STACK}")
     text = run.lock()
     assert "hunter2" not in text
-    assert 'env: {DB_PASSWORD: {sha256: f52fbd}, TAG: "7"}' in text
+    assert 'env: {DB_PASSWORD: {sha256: fd5b2c}, TAG: "7"}' in text
     again = simswarm.run(load_locked(text))
     assert (again.digest, again.lock()) == (run.digest, text)
     other = simswarm.run(f"simswarm: 1\nenv: {{DB_PASSWORD: hunter3, TAG: 7}}{STACK}")
@@ -67,7 +67,7 @@ def test_live_runs_use_the_value_of_a_secret_and_lock_its_fingerprint():
     assert "hunter2" not in format_locked_scenario(reading.scenario)
 
 
-@pytest.mark.parametrize(("is_live", "password"), [(False, b"f52fbd"), (True, b"hunter2")])
+@pytest.mark.parametrize(("is_live", "password"), [(False, b"fd5b2c"), (True, b"hunter2")])
 def test_no_password_in_the_env_file_of_a_command_is_locked(tmp_path, is_live, password):
     (tmp_path / ".env").write_text("MODE=prod\nDB_PASSWORD=hunter2\n")
     scenario = tmp_path / "s.yaml"
@@ -78,7 +78,7 @@ def test_no_password_in_the_env_file_of_a_command_is_locked(tmp_path, is_live, p
     assert reading is not None
     assert reading.scenario.events[0].docker.payload.data.endswith(b"=%b\n" % password)
     (again,) = load_locked(format_locked_scenario(reading.scenario)).events
-    assert again.docker.payload.data == b"MODE=prod\nDB_PASSWORD=f52fbd\n"
+    assert again.docker.payload.data == b"MODE=prod\nDB_PASSWORD=fd5b2c\n"
 
 
 def test_live_runs_lock_no_value_of_a_service_env_file(tmp_path):
@@ -91,7 +91,7 @@ def test_live_runs_lock_no_value_of_a_service_env_file(tmp_path):
     assert reading is not None
     assert reading.scenario.services[0].task.container.env == ("DB_PASSWORD=hunter2",)
     (again,) = load_locked(format_locked_scenario(reading.scenario)).services
-    assert again.task.container.env == ("DB_PASSWORD=f52fbd",)
+    assert again.task.container.env == ("DB_PASSWORD=fd5b2c",)
     assert format_locked_scenario(reading.scenario) == format_locked_scenario(
         load_scenario(scenario)
     )
@@ -208,7 +208,7 @@ def test_a_password_stays_hidden_if_it_also_makes_a_name(environment):
 def test_a_password_that_is_also_a_number_is_explained():
     text = scenario_with("DB_PASS", "3", X + "environment: {A: '$V'}, deploy: {replicas: '$V'}")
     hints = [problem.hint for problem in check(text) if problem.is_error]
-    assert hints == ["'4e0740' stands for DB_PASS, which looks like a secret: rename it"]
+    assert hints == ["'86be19' stands for DB_PASS, which looks like a secret: rename it"]
 
 
 @pytest.mark.parametrize(
@@ -286,7 +286,7 @@ events:
   - {at: 1s, docker: service create --name x --env A --env DB_PASSWORD nginx:1}
   - {at: 2s, docker: "service inspect x --format {{.Spec.TaskTemplate.ContainerSpec.Env}}"}
 """)
-    assert run.trace.records("call")[-1].get("result") == "[A=1 DB_PASSWORD=f52fbd]"
+    assert run.trace.records("call")[-1].get("result") == "[A=1 DB_PASSWORD=fd5b2c]"
 
 
 def test_the_client_decides_on_the_rules_of_stack_files():

@@ -11,6 +11,7 @@ from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.redaction import redact
+from simswarm.scenario.secret_key import SecretKey
 
 URL = "postgres://me:hunter2@db:5432/app"
 
@@ -77,14 +78,14 @@ def test_a_secret_variable_gives_the_calls_of_an_inline_value(name, key, text):
 
 
 def test_settings_that_are_analyzed_stay_readable():
-    assert redact("PGDATA", b"/pgdata") == "/pgdata"
-    assert redact("TRAEFIK_PROVIDERS_SWARM_EXPOSEDBYDEFAULT", b"false") == "false"
+    assert redact("PGDATA", b"/pgdata", SecretKey()) == "/pgdata"
+    assert redact("TRAEFIK_PROVIDERS_SWARM_EXPOSEDBYDEFAULT", b"false", SecretKey()) == "false"
 
 
 @pytest.mark.parametrize("name", ["DB_PASSWORD", "EMAIL_HOST_PW", "SSH_HOST_KEY", "REDIS_AUTH"])
 @pytest.mark.parametrize("value", [b"otter52b", b"hunter:2024", b"tasks.db"])
 def test_no_part_of_a_password_gets_its_own_fingerprint(name, value):
-    assert len(redact(name, value)) == 6
+    assert len(redact(name, value, SecretKey())) == 6
 
 
 def test_requests_fail_without_a_database_that_only_a_secret_names():

@@ -8,9 +8,9 @@ from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import check, load_locked, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import actions
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.model.specs import (
     Global,
     Mount,
@@ -300,7 +300,11 @@ def test_env_files_come_before_the_environment_and_stay_out_of_bundles(tmp_path)
     )
     scenario = load_scenario(tmp_path / "s.yaml")
     a, b, d = scenario.services[0].task.container.env
-    assert (a, b, d) == (f"A={fingerprint(b'other')}", "B=$y", f"D={fingerprint(b'1')}")
+    assert (a, b, d) == (
+        f"A={SecretKey().identify(b'other')}",
+        "B=$y",
+        f"D={SecretKey().identify(b'1')}",
+    )
     locked = format_locked_scenario(scenario)
     assert load_locked(locked).services == scenario.services
     assert "other" not in locked

@@ -164,7 +164,7 @@ def test_traefik_reads_the_same_options_from_a_masked_config(path, text):
         extract_provider_options(path, t) for t in (get_config(scenario), text.encode())
     )
     assert b"123456" not in get_config(scenario)
-    assert masked.splitlines()[1:] == real.splitlines()[1:] != []
+    assert masked == real is not None
     assert_hidden(scenario)
 
 

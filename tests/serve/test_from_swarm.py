@@ -126,7 +126,7 @@ def test_a_task_error_is_copied_without_the_password_that_it_quotes():
     snapshot = snapshot._replace(tasks=[task], now=now)
     copy = SwarmCopy(snapshot, with_env=False, with_configs=False)
     text = b"".join(copy.files().values()).decode() + "".join(copy.notes)
-    assert "invalid value f52fbd" in text
+    assert "invalid value fd5b2c" in text
     assert "hunter2" not in text
 
 

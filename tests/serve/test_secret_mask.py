@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from simswarm.scenario.loading.secret_mask import SecretMask
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.testing import DockerSwarm
 from tests.serve.saved_files import replay_and_decode
@@ -76,6 +77,6 @@ def test_a_template_in_a_secret_variable_is_still_validated_and_expanded():
 def test_secrets_with_the_same_fingerprint_stay_different():
     first, second = "pw1155", "pw3830"
     assert fingerprint(first.encode()) == fingerprint(second.encode())
-    mask = SecretMask()
+    mask = SecretMask(SecretKey())
     masked = [mask.add_variable("PASSWORD", secret) for secret in (first, second)]
     assert mask.reveal(masked) == [first, second]

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from simswarm.scenario.loading.load import Settings
+from simswarm.scenario.secret_key import SecretKey
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -23,3 +24,5 @@ class InputOptions:
     """The settings of `env`."""
     allow_outside_files: bool = False
     """True to follow links and references out of the project."""
+    key: SecretKey = field(default_factory=SecretKey)
+    """The key for the fingerprints of secrets, which the versions of a stack must share."""

@@ -70,6 +70,7 @@ from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
 from simswarm.scenario.model.copy import Copy
 from simswarm.scenario.programs.services import Services
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.text.confinement import Confinement
 from simswarm.scenario.text.files import SearchPaths, read_text
 from simswarm.scenario.text.settings import FlagValue, set_value_at_path
@@ -126,7 +127,7 @@ def read_audit_input(
                 f"{scenarios[0]} is a scenario, so it can't be combined with --on or with other "
                 f"files; to audit a stack file on its cluster, write --on {scenarios[0]}"
             )
-        reading = read_untrusted_scenario(files[0], variables, confinement)
+        reading = read_untrusted_scenario(files[0], variables, confinement, key=options.key)
         environment = reading.scenario
         name = reading.scenario.name
     else:
@@ -134,10 +135,12 @@ def read_audit_input(
         present = newer_stacks or stacks
         if on is not None:
             cluster_scenario = _read_cluster_scenario(
-                on, present, variables, confine_to(on, *list_first_files(present))
+                on, present, variables, confine_to(on, *list_first_files(present)), options.key
             )
         search_paths = build_search_paths(stacks, newer_stacks)
-        reading = _read_stack(stacks, cluster_scenario, variables, confinement, search_paths)
+        reading = _read_stack(
+            stacks, cluster_scenario, variables, confinement, search_paths, key=options.key
+        )
         environment = cluster_scenario or reading.scenario
         name = derive_default_name(str(files[0]))
         if isinstance(stacks, Mapping) and len(present) > 1:
@@ -159,7 +162,7 @@ def read_audit_input(
 
 
 def _read_cluster_scenario(
-    on: Path, stacks: StackPaths, variables: Settings, confinement: Confinement
+    on: Path, stacks: StackPaths, variables: Settings, confinement: Confinement, key: SecretKey
 ) -> Scenario:
     """Read the scenario given with `--on`, which describes the cluster.
 
@@ -168,7 +171,7 @@ def _read_cluster_scenario(
     keys = set(re.findall(r"^(\w+):", read_text(on)[0], re.MULTILINE))
     if "stack" not in keys and keys & {"applications", "traffic", "one_shot"}:
         variables = {**variables, "stack": build_stack_setting(make_absolute(stacks))}
-    return read_untrusted_scenario(on, variables, confinement).scenario
+    return read_untrusted_scenario(on, variables, confinement, key=key).scenario
 
 
 def is_scenario(file: Path) -> bool:
@@ -182,6 +185,8 @@ def _read_stack(
     variables: Settings,
     confinement: Confinement,
     search_paths: SearchPaths,
+    *,
+    key: SecretKey,
 ) -> Reading:
     source: JsonObject = {"simswarm": 1}
     variables = {**variables, "stack": build_stack_setting(stacks)}
@@ -192,12 +197,12 @@ def _read_stack(
         variables = {"env": FlagValue(dict(on.all_variables), "--on", "env"), **variables}
     text = format_scenario_data(source)
     try:
-        return read_untrusted_scenario(text, variables, confinement, search_paths)
+        return read_untrusted_scenario(text, variables, confinement, search_paths, key=key)
     except ScenarioErrors:
         if source.get("cluster"):
             raise
         variables = {**variables, "cluster.client": NEWEST_CLIENT}
-        return read_untrusted_scenario(text, variables, confinement, search_paths)
+        return read_untrusted_scenario(text, variables, confinement, search_paths, key=key)
 
 
 def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> AuditInput:
@@ -210,6 +215,8 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
     variables = scenario.model_dump(include={"env"})["env"]
     if env := {key: value for key, value in variables.items() if key in used}:
         data["env"] = env
+    if scenario.x_key is not None:
+        data["x-key"] = scenario.x_key
     shared = find_shared_resources(scenario.stack)
     data = declare_as_existing(data, shared)
     own = {spec.name for spec in scenario.services}

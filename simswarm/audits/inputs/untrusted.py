@@ -16,6 +16,7 @@ from simswarm.files.problems import Problem, ScenarioErrors
 from simswarm.files.userfiles import real_path
 from simswarm.scenario.loading.load import Settings, read_scenario, require_valid
 from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.text.confinement import OUTSIDE, Confinement
 from simswarm.scenario.text.files import NamedFiles, SearchPaths, read_text
 from simswarm.swarm.base.errors import ScenarioError
@@ -32,6 +33,8 @@ def read_untrusted_scenario(
     settings: Settings,
     confinement: Confinement,
     search_paths: SearchPaths | None = None,
+    *,
+    key: SecretKey | None = None,
 ) -> Reading:
     """Load a scenario from an untrusted author, without revealing secrets in results or errors.
 
@@ -43,13 +46,14 @@ def read_untrusted_scenario(
         settings: Values that override those in the file, keyed by path.
         confinement: The files that the scenario and its stacks may read.
         search_paths: The stack files whose references are not relative to their own directory.
+        key: The key for the fingerprints of secrets; by default the user's.
 
     Raises:
         ScenarioErrors: The scenario is invalid, refers to a forbidden file, or uses an unsupported
             feature.
     """
     try:
-        named = NamedFiles.for_source(source, confinement, search_paths)
+        named = NamedFiles.for_source(source, confinement, search_paths, key=key)
         reading, problems = read_scenario(
             source, settings, named=named, fill_variables=fill_unset_variables
         )

@@ -23,8 +23,7 @@ from simswarm.docker.compose.model import COPY_KEY, StackRefusal
 from simswarm.docker.compose.stack_services import build_service_specs
 from simswarm.live.from_swarm.snapshot import Snapshot
 from simswarm.scenario.loading.write import format_scenario_data
-from simswarm.scenario.model.copy import HIDDEN_PREFIX, UNKNOWN_SECRET, redact_config_content
-from simswarm.scenario.redaction import redact
+from simswarm.scenario.redaction import HIDDEN_PREFIX, UNKNOWN_SECRET, redact, redact_config_content
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import replace
@@ -38,6 +37,7 @@ PREDEFINED_NETWORKS = ("host", "bridge")
 _HEAD = """\
 # All services of the swarm, under their full names. To rehearse a deploy, use your own stack files.
 # x-spec has what the other keys can't express, in the words of the Engine API; it replaces them.
+# Keep these files as private as a stack with passwords: their fingerprints can confirm a guess.
 """
 _DURATIONS = "Delay Monitor Window Interval Timeout StartPeriod StartInterval StopGracePeriod"
 _RENAMED = {
@@ -276,7 +276,7 @@ class StackFile:
 
 def _redact_variable(entry: str) -> str:
     name, _, value = entry.partition("=")
-    return f"{name}={redact(name, value.encode(), prefix=HIDDEN_PREFIX)}" if value else entry
+    return f"{name}={redact(name, value.encode(), None, prefix=HIDDEN_PREFIX)}" if value else entry
 
 
 def _convert_labels_and_templating(spec: JsonObject) -> JsonObject:

@@ -26,6 +26,7 @@ from simswarm.scenario.loading.write import format_flow_style, format_scalar, fo
 from simswarm.scenario.masking import SecretMasker
 from simswarm.scenario.model.copy import MAX_PLACED_TASKS, CopiedNode, serialize_task_placements
 from simswarm.scenario.model.machines import ARCHITECTURES, SYSTEMS, is_hostname
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import format_duration
 from simswarm.swarm.base.values import label
@@ -259,7 +260,7 @@ class SwarmCopy:
         now = parse_rfc3339(self._snapshot.now)
         rules = get_version_rules(self._engine)
         specs = [read_service_spec(service["Spec"]) for service in self._snapshot.services]
-        masker = SecretMasker((), specs, map(_get_hostname, self._snapshot.nodes))
+        masker = SecretMasker((), specs, map(_get_hostname, self._snapshot.nodes), SecretKey())
         node_updates = {
             node["ID"]: parse_rfc3339(node["UpdatedAt"]) for node in self._snapshot.nodes
         }

@@ -6,14 +6,15 @@ from pathlib import Path
 from posixpath import join, normpath
 
 from simswarm.play.shell import MemoryFiles
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.text.files import Kept, NamedFiles
 
 
 class CommandFiles(NamedFiles):
     """The reader for the files that one docker command names, such as a stack and its secrets."""
 
-    def __init__(self, files: MemoryFiles, directory: str) -> None:
-        super().__init__(Path(directory))
+    def __init__(self, files: MemoryFiles, directory: str, key: SecretKey) -> None:
+        super().__init__(Path(directory), key=key)
         self._files = files
         self._directory = directory
         self.secrets: list[bytes] = []

@@ -39,10 +39,9 @@ from simswarm.files.secret_values import MIN_SECRET_LENGTH, is_password, looks_l
 from simswarm.files.yamltext import Path
 from simswarm.scenario.empty_addresses import Values, find_lacking_host
 from simswarm.scenario.model import Event, Scenario, actions
-from simswarm.scenario.model.copy import HIDDEN_PREFIX
 from simswarm.scenario.model.environment import Variable, read_variable
 from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.redaction import redact
+from simswarm.scenario.redaction import HIDDEN_PREFIX, redact
 from simswarm.scenario.text.env_files import (
     Assignment,
     EnvFileSyntaxError,
@@ -202,7 +201,14 @@ def _find_marked_variables(problem: Problem) -> list[str]:
     )
 
 
-def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -> Environment:
+def read_variables(
+    data: Mapping[str, Any],
+    named: NamedFiles,
+    report: Report,
+    *,
+    scope: str = "variable",
+    is_as_stored: bool = False,
+) -> Environment:
     """Read a scenario's variables from its env files and then from `env`, without redaction.
 
     Invalid names and values are skipped here, and reported by model validation.
@@ -211,6 +217,8 @@ def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -
         data: The scenario's data.
         named: The reader for the scenario's files.
         report: A factory for problems.
+        scope: The source of the variables, for `NamedFiles.choose_key`.
+        is_as_stored: True to keep readable what an earlier release has stored under `env`.
     """
     problems: list[Problem] = []
     lines: list[tuple[Path, Assignment]] = []
@@ -228,11 +236,12 @@ def read_variables(data: Mapping[str, Any], named: NamedFiles, report: Report) -
             problems.append(report("E110", f"{name}: {error}", path))
     own = data.get("env")
     own = own if isinstance(own, Mapping) else {}
-    reader = _VariableReader(_list_secret_and_config_names(data), named, report, problems)
+    reader = _VariableReader(_list_secret_and_config_names(data), named, report, problems, scope)
     written = {}
     for name, value in own.items():
         with suppress(PydanticCustomError):
-            written[name] = reader.read(name, value)
+            is_kept = is_as_stored and isinstance(value, str)
+            written[name] = Variable(value) if is_kept else reader.read(name, value)
     option = next((value for value in own.values() if isinstance(value, FileValue)), FileValue(()))
     later = [(("env", line.name), line) for line in option.lines]
     # The scenario's files and those of `--env-file` may each refer to the other's variables.
@@ -256,6 +265,7 @@ class _VariableReader:
     named: NamedFiles
     report: Report
     problems: list[Problem]
+    scope: str
     included: set[str] = field(default_factory=set)
     """The names that env files refer to without having set them."""
     empty: list[str] = field(default_factory=list)
@@ -264,10 +274,12 @@ class _VariableReader:
     def read(self, name: str, value: object, *, includes_secret: bool = False) -> Variable:
         if isinstance(value, str) and value in self.public:
             return Variable(value)
-        variable = read_variable(name, value, keep_secrets=True)
+        key = self.named.choose_key(f"{self.scope} {name}")
+        variable = read_variable(name, value, key, keep_secrets=True)
         is_suspect = self.named.is_untrusted and looks_like_generated_secret(name, variable.value)
         if (is_suspect or includes_secret) and not variable.sha256:
-            return Variable(variable.value, redact(name, variable.value.encode()), variable.unset)
+            digits = redact(name, variable.value.encode(), key)
+            return Variable(variable.value, digits, variable.unset)
         return variable
 
     def expand(

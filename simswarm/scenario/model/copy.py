@@ -16,27 +16,10 @@ from simswarm.scenario.grammar.forms import (
     invalid,
 )
 from simswarm.scenario.grammar.quantities import Flag, Text
-from simswarm.scenario.host_names import strip_host_name_hashes
 from simswarm.scenario.model.images import Create, Exit, Healthy, ImageBehaviour, Listen, Start
-from simswarm.swarm.model.secrets_configs import FINGERPRINT_LENGTH, fingerprint
 
-UNKNOWN_SECRET = b"The content of this secret is unknown.\n"
-"""The placeholder content for the secrets of a copied swarm."""
 MAX_PLACED_TASKS = 150
 """The maximum number of pre-placed tasks per service; all must fit in one store write."""
-HIDDEN_PREFIX = "hidden-"
-_HIDDEN = re.compile(f"{HIDDEN_PREFIX}([0-9a-f]{{{FINGERPRINT_LENGTH}}})")
-
-
-def redact_config_content(value: bytes) -> str:
-    """Return the placeholder that replaces a config's content in a copied swarm."""
-    return HIDDEN_PREFIX + fingerprint(value)
-
-
-def extract_fingerprint(text: str) -> str | None:
-    """Return the fingerprint in a redacted config or variable, or None for any other string."""
-    parsed = _HIDDEN.fullmatch(strip_host_name_hashes(text))
-    return None if parsed is None else parsed[1]
 
 
 def _parse_task_placements(value: object) -> Mapping[int, str]:
@@ -132,3 +115,5 @@ class Copy(FrozenModel):
 
     nodes: Mapping[Text, CopiedNode] = Field(default_factory=dict)
     services: Mapping[Text, CopiedService] = Field(default_factory=dict)
+    readable: Mapping[Text, Text] | None = None
+    """The keyed fingerprints of readable values, by their plain ones; written by simswarm."""

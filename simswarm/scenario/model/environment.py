@@ -10,12 +10,12 @@ Interpolation is implemented in `compose/variables.py`. Values that only look li
 a stack needs, are handled in `loading/variables.py`.
 """
 
-from functools import partial
 from typing import Annotated
 
 from simswarm.files.secret_values import is_secret
 from simswarm.scenario.grammar.forms import CustomSyntax, describe_value, get_source_text, invalid
 from simswarm.scenario.redaction import redact
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.base.values import Value, replace
 
 
@@ -34,20 +34,23 @@ class Variable(Value, frozen=True):
         return self.sha256 != "" and self.value == self.sha256
 
 
-def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Variable:
+def read_variable(
+    name: str, value: object, key: SecretKey, *, keep_secrets: bool = False
+) -> Variable:
     """Parse the value of a variable from a scenario or an env file, redacting secrets.
 
     Args:
         name: The variable's name, used to detect secrets.
         value: A string, number or boolean. Locked scenarios also have `{sha256: …}`, and
             `{value: …, unset: …}`.
+        key: The key for the fingerprint of a secret.
         keep_secrets: If True, keep the values of secrets, for a live run.
     """
     match value:
         case Variable():
             return value
         case {"value": inner, "unset": str(unset), **others} if not others:
-            return replace(read_variable(name, inner, keep_secrets=keep_secrets), unset=unset)
+            return replace(read_variable(name, inner, key, keep_secrets=keep_secrets), unset=unset)
         case {"sha256": digest, **others} if not others:
             return Variable(get_source_text(digest), get_source_text(digest))
         case bool():
@@ -60,8 +63,13 @@ def read_variable(name: str, value: object, *, keep_secrets: bool = False) -> Va
             raise invalid("E103", message, hint)
     if not is_secret(name, text):
         return Variable(text)
-    digest = redact(name, text.encode())
+    digest = redact(name, text.encode(), key)
     return Variable(text if keep_secrets else digest, digest)
+
+
+def _parse_variable(value: object) -> Variable:
+    # The loader has read the valid variables, so no stored key is needed for what remains.
+    return read_variable("", value, SecretKey.generate())
 
 
 def _serialize_variable(value: Variable) -> object:
@@ -72,7 +80,7 @@ def _serialize_variable(value: Variable) -> object:
 VariableField = Annotated[
     Variable,
     CustomSyntax(
-        partial(read_variable, ""),
+        _parse_variable,
         _serialize_variable,
         {"type": ["string", "number", "boolean", "object"]},
     ),

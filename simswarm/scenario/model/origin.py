@@ -10,6 +10,7 @@ from pydantic import PrivateAttr
 from simswarm.files.yamltext import Document
 from simswarm.scenario.grammar.forms import FrozenModel
 from simswarm.scenario.model.environment import Variable
+from simswarm.scenario.secret_key import SecretKey
 
 
 @dataclass(frozen=True)
@@ -42,6 +43,8 @@ class Origin:
     """
     written_secrets: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
     """The secrets of the stacks and events by fingerprint, with which a session answers clients."""
+    key: SecretKey = field(default_factory=SecretKey, compare=False, repr=False)
+    """The key for the fingerprints of secrets, including those that are added later."""
     included_variables: frozenset[str] = field(default=frozenset(), compare=False)
     """The variables that are part of an env file's values, which a locked scenario has expanded."""
     empty_variables: tuple[str, ...] = field(default=(), compare=False)

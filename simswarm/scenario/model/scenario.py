@@ -191,6 +191,8 @@ class Scenario(SourceLocatedModel):
     A recorded session sets it, because the session couldn't foresee its later events."""
     x_live: Annotated[Live, Field(alias="x-live")] = Live()
     """Additional settings for live runs."""
+    x_key: Annotated[Text | None, Field(alias="x-key")] = None
+    """The id of the key with which the fingerprints of secrets were made; written by simswarm."""
     x_mutant: Annotated[Text | None, Field(alias="x-mutant")] = None
     """The bug to plant for this run; `simswarm hunt --mutant list` lists the choices."""
     hunt: Annotated[HuntSettings, Field(alias="x-hunt")] = None

@@ -175,7 +175,7 @@ def parse_event(session: Session, body: JsonObject) -> Event:
     data["env"] = dict(scenario.all_variables)
     trigger = {} if body.keys() & {"after", "every", "when"} else {"at": "0s"}
     events = [*({"at": "0s", **event} for event in earlier), trigger | body]
-    loaded = load_data(data | {"events": events})
+    loaded = load_data(data | {"events": events}, scenario.origin.key)
     session.runner.mask.secrets |= loaded.origin.written_secrets
     if depends_on_gossip(loaded) and not scenario.cluster.gossip:
         raise ApiError(

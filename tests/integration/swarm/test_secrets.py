@@ -10,10 +10,11 @@ import simswarm
 from simswarm.hunt.determinism import verify_determinism
 from simswarm.report.story.story import Story
 from simswarm.runner.cluster import Cluster
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.base.errors import ScenarioError, SimswarmError
 from simswarm.swarm.model.expansion import expand_payload_template
 from simswarm.swarm.model.objects import NodeDescription, TaskState
-from simswarm.swarm.model.secrets_configs import SecretOrConfigSpec, fingerprint
+from simswarm.swarm.model.secrets_configs import SecretOrConfigSpec
 
 PAYLOAD = "q7Zx-never-to-be-seen-4411"
 SCENARIO = """
@@ -62,7 +63,7 @@ def test_a_secret_is_only_on_the_nodes_of_its_tasks_and_is_removed_with_them(fil
         == ["w1", "w2"]
     )
     assert {record.get("service") for record in came} == {"db"}
-    assert {record.get("sha256") for record in came} == {fingerprint(PAYLOAD.encode())}
+    assert {record.get("sha256") for record in came} == {SecretKey().identify(PAYLOAD.encode())}
     assert min(record.t_ns for record in went) > 60e9
     assert len(run.trace.records("config.delivered")) == 2
 

@@ -10,6 +10,7 @@ from simswarm.live.container_support import check_container_support
 from simswarm.runner.runner import play
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.redaction import redact
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.base.time import SECOND
 from tests.integration.traffic.traefik import SOCKET, load
 
@@ -101,7 +102,7 @@ def test_only_upstreams_make_it_poll(labels: dict[str, str], interval: float | N
     ("name", "value"), [(INTERVAL, "1m30s"), (TASKS, "True"), ("CADDY_DOCKER_MODE", "server")]
 )
 def test_its_settings_stay_readable_in_an_env_file(name: str, value: str) -> None:
-    assert redact(name, value.encode()) == value
+    assert redact(name, value.encode(), SecretKey()) == value
 
 
 @pytest.mark.slow
