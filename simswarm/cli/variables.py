@@ -77,6 +77,7 @@ def redact_secret_options(
     another setting is replaced by its fingerprint, which gives the same simulation.
     """
     from simswarm.files.secret_values import is_secret
+    from simswarm.scenario.loading.option_mask import mask_setting
     from simswarm.scenario.text.settings import split_path
 
     harmless = []
@@ -91,19 +92,11 @@ def redact_secret_options(
             harmless.append(rest)
             shown += names
         else:
-            harmless.append(mask_option(word))
+            harmless.append(mask_setting(word, state.secret_key))
     for word in assignments or ():
         name, _, value = word.partition("=")
         shown.append(name if is_secret(name, value) else word)
     return harmless, shown
-
-
-def mask_option(text: str) -> str:
-    """Return the text of an option with the fingerprints that the loader gives its secrets."""
-    from simswarm.files.secret_values import replace_secrets_in_line
-    from simswarm.scenario.loading.secret_mask import SecretMask
-
-    return replace_secrets_in_line(text, SecretMask(state.secret_key).add_variable)
 
 
 def _split_secrets(assignment: str) -> tuple[str, list[str]]:

@@ -12,10 +12,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import simswarm
+from simswarm.runner.fork import fork_scenario
 from simswarm.scenario.loading.load import load_locked, load_scenario, read_scenario
+from simswarm.scenario.loading.option_mask import mask_event, mask_setting
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.programs.traefik.settings import extract_provider_options
+from simswarm.scenario.secret_key import SecretKey
+from simswarm.scenario.text.settings import parse_setting
 from simswarm.swarm.model.secrets_configs import CONFIG_SIZE_LIMIT
 
 NAMES = ["password", "DB_PASSWORD", "smtp_password", "apiKey", "client_secret", "auth-token"]
@@ -202,3 +206,48 @@ def test_docker_refuses_to_change_only_the_password_of_a_config(password, failed
         {"at": "3s", "deploy": {"shop": later}},
     ]
     assert simswarm.run(data | {"stack": None, "events": events}).failed_events == failed
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "stack.services.web.environment={PASSWORD: a tulip$$x, KEY: '${KEY}'}",
+        "stack.services.web.environment=[PASSWORD=a tulip, URL=redis://me:tulip@db]",
+        "stack.services.web.command=[serve, --token, a tulip]",
+        'stack.services.web.labels={traefik.a.basicauth.users: "me:tulip"}',
+    ],
+)
+def test_a_masked_setting_gives_the_same_scenario(text):
+    masked = mask_setting(text, SecretKey())
+    assert "tulip" not in masked
+    real, repeated = (load_scenario(build({}), dict([parse_setting(t)])) for t in (text, masked))
+    assert real.services == repeated.services
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "update: {service: web, env: {PASSWORD: a tulip$X, URL: 'redis://me:tulip@db'}}",
+        "docker: service update --env-add DB_PASSWORD=tulip web",
+        "docker: service update --env-add 'DB_PASSWORD=a tulip' web",
+        "docker: service create --name a a:1 serve --token tulip",
+    ],
+)
+def test_a_masked_event_gives_the_same_fork(text):
+    masked = mask_event(text, SecretKey())
+    assert "tulip" not in masked
+    scenario = load_scenario(build({}))
+    real, repeated = (fork_scenario(scenario, 1, [event]).events[0] for event in (text, masked))
+    assert real.model_dump() == repeated.model_dump()
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "scale: {auth: 3}",
+        "docker: swarm join --token SWMTKN-1-a m1",
+        "docker: service scale auth=3",
+    ],
+)
+def test_an_event_without_a_secret_is_repeated_as_written(text):
+    assert mask_event(text, SecretKey()) == text

@@ -1,0 +1,84 @@
+"""Masks the secrets in the text of `--set` and `--with`, which reports print and bundles store.
+
+A secret gets the fingerprint that the loader gives it, so the masked option repeats the run.
+"""
+
+from __future__ import annotations
+
+import re
+from itertools import pairwise
+from typing import Any
+
+from simswarm.files.secret_values import (
+    extract_value_name,
+    is_password_flag,
+    is_secret,
+    replace_secrets_in_line,
+)
+from simswarm.files.yamltext import Document
+from simswarm.scenario.grammar.forms import get_source_text
+from simswarm.scenario.loading.secret_mask import SecretMask
+from simswarm.scenario.loading.write import format_flow_style
+from simswarm.scenario.model import Event
+from simswarm.scenario.model.actions import Docker
+from simswarm.scenario.secret_key import SecretKey
+from simswarm.scenario.text.settings import parse_setting, split_path
+
+_NAMED_VALUES = frozenset(("env", "environment", "labels", "args", "options", "driver_opts"))
+"""The keys below which the user names values. Elsewhere, `auth` may be the name of a service."""
+_COMMAND = re.compile(r"(events\.([0-9]+\.)?)?docker(\.command)?")
+_REFERENCE = re.compile(r"(?<!\$)\$[{A-Za-z_]")
+
+
+def mask_setting(text: str, key: SecretKey) -> str:
+    """Return a valid `PATH=VALUE` without secrets."""
+    path, value = parse_setting(text)
+    masked = _mask_value(tuple(map(str, split_path(path))), value, SecretMask(key))
+    return text if masked == value else f"{path}={format_flow_style(masked)}"
+
+
+def mask_event(text: str, key: SecretKey) -> str:
+    """Return the YAML mapping of an event without secrets."""
+    event = Document(text, "--with").data
+    masked = _mask_value((), event, SecretMask(key))
+    return text if masked == event else format_flow_style(masked)[1:-1]
+
+
+def _mask_value(path: tuple[str, ...], value: Any, mask: SecretMask) -> Any:
+    match value:
+        case dict():
+            return {key: _mask_value((*path, str(key)), value[key], mask) for key in value}
+        case list():
+            return [
+                _mask_value(("args", "PASSWORD") if _is_password(flag, item) else path, item, mask)
+                for flag, item in pairwise(("", *value))
+            ]
+        case None:
+            return None
+        case str() if _COMMAND.fullmatch(".".join(path)):
+            event = Event.model_construct(docker=Docker(command=value))
+            command = mask.mask(event, ()).docker
+            assert command is not None
+            return command.command
+    text = get_source_text(value)
+    masked = _mask_text(path, text, mask)
+    return value if masked == text else masked
+
+
+def _is_password(flag: object, word: object) -> bool:
+    return is_password_flag(str(flag)) and not str(word).startswith(("--", "/"))
+
+
+def _mask_text(path: tuple[str, ...], text: str, mask: SecretMask) -> str:
+    is_interpolated = "services" in path or "stack" in path
+    has_names = any(key in _NAMED_VALUES or key.startswith("x-") for key in path)
+    if has_names and not (is_interpolated and _REFERENCE.search(text)):
+        is_entry = path[-1] in _NAMED_VALUES
+        name, _, value = text.partition("=") if is_entry else (".".join(path), "", text)
+        name = extract_value_name(name)
+        real = value.replace("$$", "$") if is_interpolated else value
+        if is_secret(name, real) and (masked := mask.add_variable(name, real)) != real:
+            return text.removesuffix(value) + (
+                masked.replace("$", "$$") if is_interpolated else masked
+            )
+    return replace_secrets_in_line(text, mask.add_variable)
