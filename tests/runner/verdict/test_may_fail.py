@@ -80,7 +80,7 @@ def test_an_event_without_effect_leaves_a_run_undecided_unless_it_may_fail(event
         "{at: 1s, restart: all}",
         "{at: 1s, docker: stack services shop}",
         "{at: 0s, crash: {target: w1, at_effect: 1}}",
-        "{at: 1s, image: {'docker.io/library/web:1': {start: 1s}}}",
+        "{at: 1s, image: {'docker.io/library/web:1': {pull: 1s}}}",
         "{at: 1s, push: {'web:2': {}}}, {at: 2s, update: {service: web, image: 'web:2'}}",
         "{at: 1s, push: {'web:2': {}}}, {at: 2s, docker: '--host w1 pull web:2'}",
         "{at: 1s, drain: w1, for: 5s}",
