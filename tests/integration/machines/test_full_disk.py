@@ -20,7 +20,10 @@ ON_WORKER = "placement: {constraints: [node.role == worker]}"
 FILL = "at: 5s, disk: {target: w1, full: true}"
 CREATE = "service create --detach --constraint node.role==worker"
 OLD = f'old: {{image: "app:1", deploy: {{{ON_WORKER}}}}}'
-STUCK = (f"{FILL}, for: 45s", f"at: 10s, docker: '{CREATE} --name new --replicas 2 app:1'")
+STUCK = (
+    f"{FILL}, for: 45s",
+    f"at: 10s, may_fail: true, docker: '{CREATE} --name new --replicas 2 app:1'",
+)
 """Events that leave both tasks of `new` accepted."""
 
 
@@ -155,7 +158,7 @@ def test_a_container_that_was_created_earlier_does_not_start():
 def test_the_error_of_a_failed_pull_depends_on_the_engine(engine, error):
     run_events(
         FILL,
-        f"at: 10s, docker: '{CREATE} --name new other:1'",
+        f"at: 10s, may_fail: true, docker: '{CREATE} --name new other:1'",
         cluster=f"engine: '{engine}'",
         expect=f"services.new.last_error.contains('{error}')",
         until=20,

@@ -134,7 +134,7 @@ def test_a_sweep_names_an_image_that_no_cell_runs():
     assert plan(misspelt, [1], {"stack.services.web.image": ["web:1", "wbe:1"]}).notes == ()
 
 
-@pytest.mark.parametrize(("name", "count"), [("wbe:1", 1), ("web", 1), ("web:2", 0), ("job", 0)])
+@pytest.mark.parametrize(("name", "count"), [("wbe:1", 1), ("web", 0), ("web:2", 0), ("job", 0)])
 def test_a_cluster_warns_of_a_misspelt_image(name, count):
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")

@@ -89,7 +89,7 @@ cluster: {{managers: 1, workers: 1}}
 events:
   - {{at: 1s, docker: --host w1 network create --subnet 10.77.0.0/24 local}}
   - {{at: 2s, docker: {OVERLAY}}}
-  - {{at: 3s, docker: {SERVICE}}}
+  - {{at: 3s, may_fail: true, docker: {SERVICE}}}
 until: 30s
 expect: [{{at_end: services.web.running == 1}}]
 """

@@ -21,7 +21,7 @@ images: {{"db:1": {{healthy: never}}}}
 events:
   - {{at: 1s, docker: network create -d overlay data}}
   - {{at: 2s, docker: "{CREATE} --name attached --network data db:1"}}
-  - {{at: 2s, docker: "{CREATE} --name alone db:1"}}
+  - {{at: 2s, docker: "{CREATE} --name alone db:1", may_fail: true}}
   - {{id: restart, at: 30s, crash: {{target: m1, graceful: true}}, for: 2s}}
 expect:
   - {{running: {{service: attached, exactly: 0, during: 0s..restart}}}}

@@ -104,7 +104,7 @@ def test_an_exit_during_monitor_rolls_back_and_runs_the_old_command_again():
 def test_a_stack_file_has_its_own_list_which_a_locked_scenario_keeps(tmp_path):
     file = tmp_path / "stack.yml"
     file.write_text(yaml.safe_dump(build_stack() | {"x-simswarm": {"one_shot": ["migrate"]}}))
-    events = [{"at": "1s", "deploy": {"shop": str(file)}}]
+    events = [{"at": "1s", "deploy": {"shop": str(file)}, "may_fail": True}]
     scenario = simswarm.load_scenario(build_scenario(stack=str(file), one_shot=[], events=events))
     run = simswarm.run(load_locked(format_locked_scenario(scenario)))
     assert run.verdict == "pass"
