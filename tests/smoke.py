@@ -3,7 +3,8 @@
     pip install ".[test,play]"
     python tests/smoke.py
 
-Every command runs in a temporary directory. Only `digests.json` is read from the checkout.
+Every command runs in a temporary directory. Only `digests.json` and the tests' key for secrets are
+read from the checkout.
 """
 
 from __future__ import annotations
@@ -131,6 +132,7 @@ def check_playground() -> None:
 def main() -> None:
     # In a remote session without a display, simswarm opens no browser.
     os.environ.update(SSH_CONNECTION="1", DISPLAY="", WAYLAND_DISPLAY="")
+    os.environ["XDG_STATE_HOME"] = str(TESTS / "data" / "state")  # instead of the user's key
     checks = (check_digests, check_replay, check_property_tests, check_plots, check_playground)
     failures = 0
     # Windows can't remove the directory while a killed process is still ending in it.
