@@ -146,7 +146,12 @@ def test_every_text_of_every_class_of_record_is_masked():
     message = f"bad password {PASSWORD}"
     assert MARK not in mask(message)
     records = [make_full_record(kind, message) for kind in CLASSES]
-    assert mask(records) == [make_full_record(kind, mask(message)) for kind in CLASSES]
+    expected = [make_full_record(kind, mask(message)) for kind in CLASSES]
+    keyed = SecretKey().apply(message)
+    assert mask(records) == [
+        replace(record, sha256=keyed) if hasattr(record, "sha256") else record
+        for record in expected
+    ]
     assert [record.kind for record in mask(records) if MARK.encode() in record.line()] == []
 
 
