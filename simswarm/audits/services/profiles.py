@@ -58,7 +58,7 @@ class Profile:
     is_start_time_known: bool
     has_proxy_labels: bool
     guesses: tuple[Guess, ...]
-    """What it is assumed to need, if it has unknown routes or empty addresses."""
+    """The services that it is assumed to need, if it has unknown routes or empty addresses."""
 
     @property
     def name(self) -> str:

@@ -43,7 +43,7 @@ class Gap(NamedTuple):
 
     @property
     def subject(self) -> str:
-        """What was spared, for messages."""
+        """A description of the spared target, for messages."""
         return "the leader" if self.service is None else f"the only replica of {self.service}"
 
 
