@@ -679,7 +679,7 @@ def test_a_sweep_loads_no_library_that_it_does_not_use(here):
 
 def test_the_replay_of_an_interrupted_run_decides_no_more_than_it(cli, here, monkeypatch):
     kept = "{name: kept, raft: {committed_lost: 0}}"
-    file = variant(here, "kept.yaml", "{name: comes up, converged: {within: 14s}}", kept)
+    file = variant(here, "kept.yaml", "{name: comes up, converged: {after: 0s, within: 14s}}", kept)
     with monkeypatch.context() as patch:
         press_ctrl_c_before(patch, ScenarioRunner, "advance")
         code, out, _ = cli("run", file)

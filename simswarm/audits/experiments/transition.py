@@ -121,12 +121,12 @@ class Transition:
         if images:
             scenario["images"] = scenario.get("images", {}) | images
         start = self.old.first_event_time
-        running = self.old.audit_input.scenario.services
+        deployed = {stack.name: stack.config for stack in self.old.audit_input.scenario.stack}
         events = [
             {
                 "at": format_duration(start),
                 "deploy": {"stack": new.stacks[stack.name]},
-                **({"may_fail": True} if all(spec in running for spec in stack.services) else {}),
+                **({"may_fail": True} if stack.config == deployed.get(stack.name) else {}),
             }
             for stack in new.scenario.stack
             if stack.services

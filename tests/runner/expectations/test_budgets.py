@@ -12,7 +12,7 @@ REBOOT = "{id: it, at: 10s, crash: running(web), for: 15s}"
 ON_W1 = "node.hostname == w1"
 
 
-def check(expectation, *events, constraint="node.role == worker", rest=""):
+def check(expectation, *events, constraint="node.role == worker", rest="", ports='["80:80"]'):
     """Check an expectation about a server that takes 30 s to get healthy, and has a volume."""
     (result,) = simswarm.run(f"""
 simswarm: 1
@@ -22,7 +22,7 @@ stack:
   services:
     web:
       image: web:1
-      ports: ["80:80"]
+      ports: {ports}
       volumes: ["data:/data"]
       healthcheck: {{test: check, interval: 10s, start_period: 1m}}
       deploy: {{placement: {{constraints: [{constraint}]}}}}
@@ -52,8 +52,9 @@ def test_an_outage_counts_beyond_the_end_of_its_fault():
 def test_the_next_event_ends_the_window_unless_it_only_observes(between, verdict):
     # The task is stopped when its node reconnects, some time after the partition.
     events = "{id: it, at: 1s, partition: [[w1]], for: 1m}", f"{{at: 61s, {between}}}"
-    result = check("availability: {service: web, min: 1, during: it}", *events, constraint=ON_W1)
-    assert result.verdict == verdict
+    # Without clients, the task counts while its node is cut off.
+    limit = "availability: {service: web, min: 1, during: it}"
+    assert check(limit, *events, constraint=ON_W1, ports="[]").verdict == verdict
 
 
 def test_an_instant_reboot_does_not_end_its_own_window():
