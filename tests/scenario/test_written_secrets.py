@@ -54,6 +54,9 @@ WORDS = [
 IN_FILES = [
     "{name}={value}\n",
     "# {name} = {value}\n",
+    "# the old {name}: {value}\n",
+    '<property name="{name}" value="{value}"/>\n',
+    "location / {{ proxy_set_header X-Api-Key {value}; proxy_pass http://api; }}\n",
     "port 6379\nrequirepass {value}\n",
     "  stats auth admin:{value}\n",
     'proxy_set_header Authorization "Basic {value}";\n',
@@ -118,6 +121,28 @@ def test_a_config_changes_exactly_if_its_password_does(text):
     )
     assert_hidden(first)
     assert get_config(first) == get_config(same) != get_config(other)
+
+
+@pytest.mark.parametrize(
+    "named",
+    [
+        {"command": "redis-server --requirepass tulip-7"},
+        {"command": ["redis-server", "--requirepass", "tulip-7"]},
+        {"labels": {"note": "password=tulip-7"}},
+        {"environment": {"DB_PASSWORD": "tulip-7"}},
+    ],
+)
+def test_a_secret_is_also_hidden_where_no_name_marks_it(named):
+    check = {"healthcheck": {"test": "redis-cli -a tulip-7 ping"}}
+    update = {"at": "1s", "docker": "service update --health-cmd 'redis-cli -a tulip-7 info' web"}
+    assert_hidden(load_scenario(build(check | named, "db:5432:*:me:tulip-7\n", events=[update])))
+
+
+def test_a_config_stays_unchanged_if_a_release_drops_the_variable_with_its_password():
+    data = build({"environment": {"DB_PASSWORD": "tulip-7"}}, "db:5432:*:me:tulip-7\n")
+    release = build({"environment": {"DB_PASSWORD": "tulip-8"}}, "db:5432:*:me:tulip-7\n")["stack"]
+    scenario = load_scenario(data | {"events": [{"at": "1s", "deploy": {"stack": release}}]})
+    assert scenario.events[0].deploy.stack.config.configs[0][1].data == get_config(scenario)
 
 
 @pytest.mark.parametrize("as_list", [False, True])
