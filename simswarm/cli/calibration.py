@@ -1,22 +1,40 @@
-"""`simswarm validate --calibrate`: writes the times measured in real runs into a scenario."""
+"""`simswarm validate --calibrate`: writes what real runs have measured into a scenario."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.options import format_options
 from simswarm.cli.progress import show_spinner
 from simswarm.cli.state import print_text, put
-from simswarm.files.userfiles import check_writable, write_file
+from simswarm.files.userfiles import check_writable, make_folder, write_file
+from simswarm.quoting import format_command
 from simswarm.swarm.base.words import plural
 
 if TYPE_CHECKING:
     from simswarm.live.validate.calibration import Calibration
     from simswarm.live.validate.runs import RealRun
     from simswarm.scenario.model import Scenario
+
+
+class CalibratedFile(NamedTuple):
+    """The result of `--calibrate`."""
+
+    path: Path
+    calibration: Calibration
+    unreproduced: Sequence[str] = ()
+    """The failures of the real runs that a simulation of the file doesn't have."""
+    options: Sequence[str] = ()
+    """The values of `--set` that the file doesn't contain, because they change a stack file."""
+
+    @property
+    def is_written(self) -> bool:
+        """True if anything could be measured."""
+        return bool(self.calibration.changes)
 
 
 def check_calibration_output(path: Path) -> None:
@@ -29,45 +47,86 @@ def check_calibration_output(path: Path) -> None:
     check_writable(path)
 
 
-def write_calibration(path: Path, scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
-    """Measure timings in real runs, and write a copy of the scenario that uses them.
+def write_calibration(
+    path: Path,
+    scenario: Scenario,
+    source: Path,
+    settings: Mapping[str, Any],
+    runs: Sequence[RealRun],
+) -> CalibratedFile:
+    """Measure real runs, and write a scenario that uses the results, unless there are none.
 
-    Nothing is written if no timing could be measured.
+    Args:
+        path: The file to write.
+        scenario: The scenario of the runs.
+        source: The file from which it was loaded.
+        settings: The overrides with which it was loaded.
+        runs: The real runs.
     """
-    from simswarm.live.validate.calibration import calibrate, format_calibrated_scenario
+    from simswarm.live.validate import calibrated_file
+    from simswarm.live.validate.calibration import calibrate
+    from simswarm.scenario.loading.linked import link_scenario
+    from simswarm.scenario.loading.option_mask import mask_setting
+    from simswarm.scenario.loading.write import format_flow_style
 
+    key = scenario.origin.key
     with show_spinner("measuring"):
         calibration = calibrate(scenario, runs)
-    if calibration.changes:
-        source = f"{plural(len(runs), 'real run')} (simswarm validate --calibrate)"
-        remarks = [f"{scenario.name}, with the times measured in {source}"]
-        for change in calibration.changes:
-            basis = plural(change.samples, "sample") if change.samples else change.remark
-            remarks.append(f"  {change.path}: {basis}")
-        write_file(
-            path, format_calibrated_scenario(scenario, calibration.changes, "\n".join(remarks))
-        )
-    return calibration
+        if not calibration.changes:
+            return CalibratedFile(path, calibration)
+        make_folder(path.parent)  # File names such as `../stack.yml` lead through it.
+        data, left_out = link_scenario(scenario, source, settings, path.parent)
+        text = calibrated_file.format_calibrated_scenario(data, calibration.changes)
+        calibrated = calibrated_file.load_calibrated_scenario(text, path.parent, left_out, key)
+        unreproduced = calibrated_file.find_unreproduced_failures(calibrated, runs)
+    options = [
+        mask_setting(f"{name}={format_flow_style(left_out[name])}", key) for name in left_out
+    ]
+    result = CalibratedFile(path, calibration, unreproduced, options)
+    write_file(path, _format_header(result, scenario.name, len(runs)) + text)
+    return result
 
 
-def encode_calibration(calibration: Calibration, path: Path) -> dict[str, Any]:
+def _format_header(file: CalibratedFile, name: str, run_count: int) -> str:
+    lines = [
+        f"{name}, as measured in {plural(run_count, 'real run')} (simswarm validate --calibrate)"
+    ]
+    for change in file.calibration.changes:
+        basis = plural(change.samples, "sample") if change.samples else change.remark
+        lines.append(f"  {change.path}: {basis}")
+    if file.options:
+        lines.append(f"Run it with: {_format_settings(file.options)}")
+    if file.unreproduced:
+        lines.append("This file can't reproduce what failed in these runs:")
+        lines += (f"  {failure}" for failure in file.unreproduced)
+    return "".join(f"# {part}\n" for line in lines for part in line.splitlines())
+
+
+def _format_settings(options: Sequence[str]) -> str:
+    return format_command(*format_options({"--set": list(options)}))
+
+
+def encode_calibration(file: CalibratedFile) -> dict[str, Any]:
     """Return the `calibration` section of the JSON report."""
     return {
         "changes": [
             asdict(change) | {"too_few": change.has_too_few_samples}
-            for change in calibration.changes
+            for change in file.calibration.changes
         ],
-        "notes": calibration.notes,
-        "out": str(path) if calibration.changes else None,
+        "notes": file.calibration.notes,
+        "unreproduced": list(file.unreproduced),
+        "set": list(file.options),
+        "out": str(file.path) if file.is_written else None,
     }
 
 
-def show_calibration(calibration: Calibration, path: Path, run_count: int) -> None:
+def show_calibration(file: CalibratedFile, run_count: int) -> None:
     """Print the measured settings, and whether the file was written."""
     from simswarm.live.validate.calibration import MIN_SAMPLES
     from simswarm.live.validate.formatting import align_columns
     from simswarm.scenario.loading.write import format_flow_style
 
+    calibration = file.calibration
     put("", f"calibration from {plural(run_count, 'real run')}")
     rows = [["setting", "was", "measured", "samples", ""]]
     for change in calibration.changes:
@@ -93,7 +152,12 @@ def show_calibration(calibration: Calibration, path: Path, run_count: int) -> No
             f"note  fewer than {MIN_SAMPLES} samples can miss slow outliers. About {runs} "
             "such runs would give enough samples: use --runs N, or more replicas"
         )
-    if calibration.changes:
-        print_text(f"wrote {path}, with its stacks inlined and without the content of secrets")
-    else:
-        print_text(f"UNDECIDED  nothing could be measured, so {path} was not written")
+    if not file.is_written:
+        print_text(f"UNDECIDED  nothing could be measured, so {file.path} was not written")
+        return
+    print_text(f"wrote {file.path}")
+    if file.options:
+        print_text(f"it refers to your stack files, so repeat {_format_settings(file.options)}")
+    if file.unreproduced:
+        print_text("it can't reproduce what failed in the real runs, so don't rely on its passes:")
+        print_text(*(f"  - {failure}" for failure in file.unreproduced))

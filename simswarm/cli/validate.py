@@ -16,6 +16,7 @@ import typer
 
 from simswarm.cli.bundles import open_bundle, warn_of_other_model_versions
 from simswarm.cli.calibration import (
+    CalibratedFile,
     check_calibration_output,
     encode_calibration,
     show_calibration,
@@ -29,7 +30,15 @@ from simswarm.cli.live_setup import (
     check_before_run,
     handle_live_errors,
 )
-from simswarm.cli.options import FILE, JOBS, SET, build_overrides, build_rerun_arguments, read_seeds
+from simswarm.cli.options import (
+    FILE,
+    JOBS,
+    SET,
+    build_overrides,
+    build_rerun_arguments,
+    format_options,
+    read_seeds,
+)
 from simswarm.cli.progress import show_run_progress, show_spinner
 from simswarm.cli.state import (
     print_detail,
@@ -45,7 +54,6 @@ from simswarm.files.userfiles import OptionalOutput, check_outputs, check_writab
 from simswarm.quoting import format_command, quote
 
 if TYPE_CHECKING:
-    from simswarm.live.validate.calibration import Calibration
     from simswarm.live.validate.procedure import Validator
     from simswarm.live.validate.validation import Validation
     from simswarm.scenario.model import Scenario
@@ -57,7 +65,7 @@ CALIBRATE = Annotated[
     Path | None,
     typer.Option(
         metavar="OUT.yaml",
-        help="Also write a copy of the scenario that uses the times measured in the real runs.",
+        help="Also write a copy of the scenario with what the real runs have measured.",
     ),
 ]
 
@@ -138,7 +146,8 @@ def validate(
     real_options = {"--on": bool(on), "--runs": runs > 1, "--allow-privileges": allow_privileges}
     _refuse_unused_options(real_options, wanted, bundles, calibrate)
     settings = build_overrides(set, env, env_file)
-    scenario = load_runnable_scenario(find_scenario(file), settings, state.secret_key)
+    source = find_scenario(file)
+    scenario = load_runnable_scenario(source, settings, state.secret_key)
     require_spread(scenario, "validate")
     require_supported_scenario(scenario)
     print_file_warnings(scenario.origin.file_warnings)
@@ -167,9 +176,8 @@ def validate(
         else:
             validation = validator.evaluate_runs()
         if calibrate is not None:
-            report = report._replace(
-                calibration=write_calibration(calibrate, scenario, validator.runs)
-            )
+            written = write_calibration(calibrate, scenario, Path(source), settings, validator.runs)
+            report = report._replace(calibration=written)
     except UnsuitableRuns as error:
         raise InvalidUsage(str(error)) from None
     except KeyboardInterrupt:
@@ -211,8 +219,8 @@ def _refuse_unused_options(
         refuse_options("--columns simulated does not use real runs", unused)
 
 
-def _choose_exit_code(validation: Validation, calibration: Calibration | None) -> int:
-    if validation.predicted and calibration is not None and not calibration.changes:
+def _choose_exit_code(validation: Validation, calibration: CalibratedFile | None) -> int:
+    if validation.predicted and calibration is not None and not calibration.is_written:
         return UNDECIDED  # Success would tell a script that the calibrated file exists.
     return EXIT_CODES[validation.predicted]
 
@@ -249,7 +257,7 @@ class _Report(NamedTuple):
     """The arguments that name the scenario and its settings in a further command."""
     calibrated_file: Path | None
     """The value of `--calibrate`."""
-    calibration: Calibration | None = None
+    calibration: CalibratedFile | None = None
     is_interrupted: bool = False
 
 
@@ -272,16 +280,16 @@ def _report_validation(report: _Report, validation: Validation) -> None:
         print_text(
             "UNDECIDED  interrupted" if report.is_interrupted else format_verdict(validation)
         )
-        if report.calibration and report.calibrated_file:
-            show_calibration(report.calibration, report.calibrated_file, len(validator.runs))
+        if report.calibration:
+            show_calibration(report.calibration, len(validator.runs))
 
     result = validation.to_json() | {
         "refused": validator.refused,
         "not_started": validator.failures,
     }
     result["simulated_bundle"] = None if validator.example is None else str(validator.example)
-    if report.calibration and report.calibrated_file:
-        result["calibration"] = encode_calibration(report.calibration, report.calibrated_file)
+    if report.calibration:
+        result["calibration"] = encode_calibration(report.calibration)
     if report.is_interrupted:
         result |= {"predicted": None, "interrupted": True}
     print_result(result, show)
@@ -301,6 +309,7 @@ def _print_next_commands(report: _Report, validation: Validation) -> None:
         print_detail(f"  evaluate    {command}", wrap=False)
     if validator.example is not None:
         missed = [fact.column for fact in validation.differences if fact.kind == "invariant"]
+        missed += [column for failure in validation.failures for column in failure.columns]
         for expectation in validation.expectations:
             missed += [
                 column for column, cell in expectation.real.items() if cell.predicted is False
@@ -317,8 +326,10 @@ def _print_next_commands(report: _Report, validation: Validation) -> None:
             "simswarm", "validate", *report.base_arguments, *saved, "--calibrate", output
         )
         print_detail(f"  measure     {command}", wrap=False)
-    elif report.calibration and report.calibration.changes:
-        print_detail(f"  next        simswarm validate {quote(output)}", wrap=False)
+    elif (file := report.calibration) and file.is_written and not file.unreproduced:
+        options = format_options({"--set": list(file.options)})
+        command = format_command("simswarm", "validate", output, *options)
+        print_detail(f"  next        {command}", wrap=False)
 
 
 def _choose_calibrated_file_name() -> str:

@@ -69,6 +69,11 @@ def extract_fingerprint(text: str) -> str | None:
     return None if parsed is None else parsed[1]
 
 
+def has_hidden_value(text: str) -> bool:
+    """Return True if a text contains a fingerprint in place of a written secret."""
+    return _HIDDEN.search(text) is not None
+
+
 def apply_key_to_copy(text: str, key: SecretKey) -> str:
     """Replace the plain fingerprints in a file of a copied swarm by keyed ones.
 

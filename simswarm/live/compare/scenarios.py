@@ -107,9 +107,9 @@ def _is_timing_estimate_change(
     match change.path:
         case ("images", _, "pull" | "create" | "start", *_):
             return _has_duration_values(change)
-        case ("images", image, "listen" | "healthy" | "stop", *_):
+        case ("images", image, "listen", *_):  # With `never`, a run doesn't wait for a port.
             return _has_duration_values(change) and shorten_image_name(image) not in stub_images
-        case ("images", image, "sigterm"):
+        case ("images", image, "healthy" | "stop" | "sigterm" | "exit", *_):
             return shorten_image_name(image) not in stub_images
         case ("cluster", "network", "loss"):
             return change.old is None and has_measured_loss

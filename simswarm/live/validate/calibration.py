@@ -17,8 +17,8 @@ from statistics import median
 from typing import Any, NamedTuple
 
 from simswarm.docker.units import format_go_duration
-from simswarm.files.yamltext import Document
-from simswarm.live.compare.tolerances import TIMER
+from simswarm.live.compare.tolerances import TIMER, WORK
+from simswarm.live.validate.endings import Ending
 from simswarm.live.validate.runs import RealRun, simulate_in_process
 from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
 from simswarm.live.validate.validation import build_simulated_scenario
@@ -31,17 +31,11 @@ from simswarm.scenario.grammar.durations import (
 )
 from simswarm.scenario.grammar.quantities import WHOLE, format_percentage
 from simswarm.scenario.links import build_network_profile
-from simswarm.scenario.loading.load import load_locked
-from simswarm.scenario.loading.write import (
-    format_locked_scenario,
-    format_scenario,
-    format_scenario_data,
-)
+from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.images import ImageBehaviour
 from simswarm.scenario.model.machines import DEFAULT_BOOT
 from simswarm.scenario.programs.containers import build_simulated_image
-from simswarm.scenario.text.settings import set_value_at_path
 from simswarm.swarm.base.time import MICROSECOND, MILLISECOND, SECOND, Duration
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
@@ -86,6 +80,14 @@ class _MeasuredImage(NamedTuple):
     spans: list[Span]
     baseline: list[Span]
     """The durations measured in a baseline simulation where container operations take no time."""
+    endings: list[Ending]
+    """The endings of the image's containers; none if a stub replaced it."""
+
+    @property
+    def is_always_checked(self) -> bool:
+        """True if each service of the image has a health check, which `healthy` would give it."""
+        checked = {span.service for span in self.baseline if span.quantity == "healthy"}
+        return checked == {span.service for span in self.baseline}
 
     def of(self, quantity: Quantity) -> list[Span]:
         """Return the spans from which a quantity is calibrated."""
@@ -121,6 +123,9 @@ def calibrate(scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
         for span in run.sample.spans
         if span.quantity not in PROGRAM_QUANTITIES or span.image not in run.stub_images
     ]
+    endings = [
+        end for run in runs for end in run.sample.endings if end.image not in run.stub_images
+    ]
     baseline = _simulate_baseline(build_simulated_scenario(scenario, runs[:1]))
     changes: list[Change] = []
     for name in sorted({span.image for span in baseline} & {span.image for span in spans} - {""}):
@@ -128,12 +133,16 @@ def calibrate(scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
         own, simulated = (
             [span for span in side if span.image == name] for side in (spans, baseline)
         )
-        image = _MeasuredImage(entry, scenario.image(entry), own, simulated)
+        ended = [ending for ending in endings if ending.image == name]
+        image = _MeasuredImage(entry, scenario.image(entry), own, simulated, ended)
         changes += (
             *_calibrate_pull(image),
             *_calibrate_lifecycle_durations(image),
             *_calibrate_health(image),
             *_calibrate_sigterm(image),
+            *_calibrate_failed_start(image),
+            *_calibrate_failing_check(image),
+            *_calibrate_exit(image),
         )
         if not image.of("start") and any(span.overlap == "queued" for span in own):
             notes.append(
@@ -152,22 +161,6 @@ def calibrate(scenario: Scenario, runs: Sequence[RealRun]) -> Calibration:
     return Calibration(
         [*changes, *_calibrate_boot(scenario, spans), *_calibrate_network(scenario, runs)], notes
     )
-
-
-def format_calibrated_scenario(scenario: Scenario, changes: Sequence[Change], remark: str) -> str:
-    """Format a scenario with calibrated settings as a self-contained, commented file.
-
-    Raises:
-        ScenarioErrors: the result is no valid scenario.
-    """
-    data = Document(format_scenario(scenario), "scenario").data
-    if isinstance(data.get("cluster", {}).get("network"), str):
-        data["cluster"]["network"] = {"profile": data["cluster"]["network"]}
-    for change in changes:
-        data, _ = set_value_at_path(data, change.path, change.after)
-    changed = "".join(f"# {line}\n" for line in remark.splitlines()) + format_scenario_data(data)
-    load_locked(changed)
-    return changed
 
 
 def _simulate_baseline(scenario: Scenario) -> list[Span]:
@@ -227,13 +220,10 @@ def _calibrate_health(image: _MeasuredImage) -> Iterator[Change]:
         else:
             values.append(span.seconds - interval / 2)
             is_explained = False
-    # Once it is written, every service of the image has a health check.
-    checked = {span.service for span in image.baseline if span.quantity == "healthy"}
-    is_for_all = checked == {span.service for span in image.baseline}
     configured = image.behaviour.healthy
     if (
         values
-        and is_for_all
+        and image.is_always_checked
         and configured != "never"
         and (configured is not None or not is_explained)
     ):
@@ -250,6 +240,42 @@ def _calibrate_sigterm(image: _MeasuredImage) -> Iterator[Change]:
         yield Change(image.path("sigterm"), before, "ignore", killed, "each stop needed SIGKILL")
     elif stops and not killed and before == "ignore":
         yield Change(image.path("sigterm"), before, "drop", len(stops), "no stop needed SIGKILL")
+
+
+def _calibrate_failed_start(image: _MeasuredImage) -> Iterator[Change]:
+    is_failing = {ending.failure for ending in image.endings} == {"not started"}
+    if is_failing and image.behaviour.start != "fail":
+        before = _to_scenario_syntax(image.behaviour.start)
+        yield Change(image.path("start"), before, "fail", 0, "no container could be started")
+
+
+def _calibrate_failing_check(image: _MeasuredImage) -> Iterator[Change]:
+    """Yield `healthy: never` if no check passed, although one gave up or had ample time."""
+    usual = max((span.seconds for span in image.baseline if span.quantity == "healthy"), default=0)
+    has_failed = any(
+        ending.failure == "never healthy"
+        or (ending.awaits_health and not WORK.allows(ending.lifetime, 0, 2 * usual))
+        for ending in image.endings
+    )
+    if has_failed and image.is_always_checked and not image.of("healthy"):
+        configured = image.behaviour.healthy
+        before = "as listen" if configured is None else _to_scenario_syntax(configured)
+        yield Change(image.path("healthy"), before, "never", 0, "no health check passed")
+
+
+def _calibrate_exit(image: _MeasuredImage) -> Iterator[Change]:
+    """Yield `exit` if the containers ended alike, without an event, and none outlived the rest."""
+    unprovoked = {span.task for span in image.spans if span.quantity == "exit"}
+    exits = [ending for ending in image.endings if ending.task in unprovoked]
+    codes = {ending.exit_code for ending in exits}
+    is_simulated = any(span.quantity == "exit" for span in image.baseline)
+    if is_simulated or len(codes) != 1:
+        return
+    lifetimes = [ending.lifetime for ending in exits]
+    is_for_all = {ending.service for ending in exits} == {span.service for span in image.baseline}
+    if is_for_all and all(WORK.allows(end.lifetime, 0, max(lifetimes)) for end in image.endings):
+        after = {"after": _fit_distribution(lifetimes), "code": codes.pop()}
+        yield Change(image.path("exit"), "never", after, len(exits), "each container exited")
 
 
 def _calibrate_boot(scenario: Scenario, spans: Sequence[Span]) -> Iterator[Change]:

@@ -55,6 +55,8 @@ def format_verdict(validation: Validation) -> str:
     kinds = [fact.kind for fact in validation.differences]
     if violations := kinds.count("invariant"):
         counts += f"; {plural(violations, 'invariant violation')} not predicted"
+    if validation.failures:
+        counts += f"; {plural(len(validation.failures), 'real failure')} that no seed had"
     if timers := kinds.count("timer"):
         counts += f"; {plural(timers, 'timer')} {'differs' if timers == 1 else 'differ'}"
     if validation.unmet_premises:

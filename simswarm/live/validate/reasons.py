@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from statistics import median
+from typing import NamedTuple
 
-from simswarm.live.compare.tolerances import Tolerance
+from simswarm.live.compare.tolerances import WORK, Tolerance
 from simswarm.live.load import REDUCE_LOAD_HINT, describe_overload
 from simswarm.live.validate.differences import Difference
+from simswarm.live.validate.failures import UnpredictedFailure
 from simswarm.live.validate.prediction import Cell, Prediction
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
 from simswarm.live.validate.spans import Quantity, Span, prefer_timeline_spans
@@ -27,9 +29,18 @@ IMAGE_QUANTITIES: dict[Quantity, str] = {
 }
 
 
+class _Timing(NamedTuple):
+    """A reason that is about a measured time."""
+
+    text: str
+    excess: float = 0.0
+    """The seconds by which the user's own program was slower than a busy machine explains."""
+
+
 def find_likely_reasons(
     predictions: Sequence[Prediction],
     facts: Sequence[Difference],
+    failures: Sequence[UnpredictedFailure],
     samples: Sequence[Sample],
     runs: Sequence[RealRun],
 ) -> list[str]:
@@ -37,8 +48,9 @@ def find_likely_reasons(
     missed = [prediction for prediction in predictions if prediction.predicted is False]
     violating_columns = {fact.column for fact in facts if fact.kind == "invariant"}
     reasons = list(_describe_disturbances(runs))
+    causes = [failure.reason for failure in failures]
     if not missed and not violating_columns:
-        return reasons
+        return [*causes, *reasons]
     # Delays are offered only for the misses that a permanently lost replica doesn't explain.
     observed = [run for run in runs if not run.lost]
     timed = [
@@ -49,9 +61,8 @@ def find_likely_reasons(
         and not _is_due_to_lost_replica(prediction, column, samples, observed)
     ]
     timed_columns = {column for column, _ in timed}
-    times = _explain_timing_differences(
-        samples, [run for run in observed if run.column in timed_columns]
-    )
+    timed_runs = [run for run in observed if run.column in timed_columns]
+    times = sorted(_explain_timing_differences(samples, timed_runs), key=lambda time: -time.excess)
     columns = violating_columns | {
         name
         for prediction in missed
@@ -66,10 +77,12 @@ def find_likely_reasons(
         if not _is_too_fast(prediction.real[column], prediction)
     }
     reasons = [
+        *causes,
         *_describe_lost_replicas(samples, [run for run in observed if run.column in columns]),
+        *(time.text for time in times if time.excess),
         *_describe_overload([run for run in runs if run.column in maybe_late]),
         *deviations,
-        *times,
+        *(time.text for time in times if not time.excess),
         *reasons,
     ]
     if violating_columns:
@@ -77,7 +90,10 @@ def find_likely_reasons(
             0, "an invariant violation is a bug in simswarm or in Docker: please report it"
         )
     reasons += _describe_borderline_limits(missed)
-    reasons += _describe_docker_only_misses(missed, samples, observed, has_reasons=bool(reasons))
+    if not failures:
+        reasons += _describe_docker_only_misses(
+            missed, samples, observed, has_reasons=bool(reasons)
+        )
     return reasons or [
         "no time of a container or boot explains the mismatch: rerun with --runs 3 to rule out "
         "random variation, and view the runs side by side"
@@ -192,24 +208,33 @@ def _describe_lost_replicas(samples: Sequence[Sample], runs: Sequence[RealRun]) 
 
 def _explain_timing_differences(
     samples: Sequence[Sample], runs: Sequence[RealRun]
-) -> Iterator[str]:
+) -> Iterator[_Timing]:
     """Describe the measured machine and container timings that differ from the scenario's."""
     simulated = [span for sample in samples for span in sample.spans]
     advice = _advise_calibration(runs, "--calibrate FILE saves the scenario with such times")
     for quantity, words in MACHINE_QUANTITIES.items():
-        for text, _ in _compare_medians(simulated, runs, quantity, None):
-            yield f"{words} took {text}: {advice}"
+        for text, _, _ in _compare_medians(simulated, runs, quantity, None):
+            yield _Timing(f"{words} took {text}: {advice}")
     for image in sorted({span.image for span in simulated if span.image}):
         is_stubbed = any(image in run.stub_images for run in runs)
+        start_delay = 0.0
         for quantity, words in IMAGE_QUANTITIES.items():
-            for text, is_slower in _compare_medians(simulated, runs, quantity, image):
+            for text, real, expected in _compare_medians(simulated, runs, quantity, image):
+                # A health check can't pass before its program listens.
+                explained = start_delay if quantity == "healthy" else 0.0
+                excess = max(0.0, real - explained - WORK.widen(expected, expected)[1])
+                if quantity == "listen" and excess:
+                    start_delay = real - expected
                 if is_stubbed:
-                    cause = _explain_stub_time(quantity, is_slower=is_slower)
-                    yield f"the stub for {image} {words} {text}: {cause}"
+                    cause = _explain_stub_time(quantity, is_slower=real > expected)
+                    yield _Timing(f"the stub for {image} {words} {text}: {cause}")
                 elif quantity == "exit":
-                    yield f"{image} {words} {text}: set its `exit.after` under `images`"
+                    hint = "set its `exit.after` under `images`"
+                    yield _Timing(f"{image} {words} {text}: {hint}", excess)
                 else:
-                    yield f"{image} {words} {text}: {advice}"
+                    is_slow_start = excess and quantity == "listen"
+                    verb = f"started slowly, and {words}" if is_slow_start else words
+                    yield _Timing(f"{image} {verb} {text}: {advice}", excess)
 
 
 def _explain_stub_time(quantity: Quantity, *, is_slower: bool) -> str:
@@ -230,24 +255,24 @@ def _explain_stub_time(quantity: Quantity, *, is_slower: bool) -> str:
 
 def _compare_medians(
     simulated: Sequence[Span], runs: Sequence[RealRun], quantity: Quantity, image: str | None
-) -> Iterator[tuple[str, bool]]:
+) -> Iterator[tuple[str, float, float]]:
     """Format the real medians that differ notably from the simulated one, by direction.
 
     Yields:
-        The text, and True if the real medians in it are the slower ones.
+        The text, the largest of the real medians in it, and the simulated median.
     """
     expected = _compute_median(simulated, quantity, image)
     if expected is None:
         return
-    by_direction: dict[bool, list[str]] = {}
+    by_direction: dict[bool, dict[str, float]] = {}
     for column in REAL_COLUMNS:
         spans = (span for run in runs if run.column == column for span in run.sample.spans)
         real = _compute_median(spans, quantity, image)
         if real is not None and not NOTABLE.allows(real, expected, expected):
             place = "live" if column == "live" else "in Docker"
-            by_direction.setdefault(real > expected, []).append(f"{real:.1f} s {place}")
-    for is_slower, parts in by_direction.items():
-        yield f"{' and '.join(parts)}, simulated {expected:.1f} s", is_slower
+            by_direction.setdefault(real > expected, {})[f"{real:.1f} s {place}"] = real
+    for parts in by_direction.values():
+        yield f"{' and '.join(parts)}, simulated {expected:.1f} s", max(parts.values()), expected
 
 
 def _compute_median(spans: Iterable[Span], quantity: Quantity, image: str | None) -> float | None:

@@ -65,9 +65,7 @@ def prefer_timeline_spans(spans: Iterable[Span]) -> list[Span]:
 def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
     """Return all durations measured in a trace, given its records in chronological order."""
     seen = list(records)
-    by_task: dict[str, Milestones] = {}
-    for moment, record in _find_task_milestones(seen):
-        by_task.setdefault(record.task, {}).setdefault(moment, record)
+    by_task = collect_milestones(seen)
     disruptions = list(_find_delivery_disruptions(seen))
     events = [record.t for record in seen if isinstance(record, scenario.EventFired)]
     overlaps = _classify_starts(seen, by_task)
@@ -77,6 +75,14 @@ def measure_spans(records: Iterable[TraceRecord]) -> tuple[Span, ...]:
         for span in _measure_task_durations(first, disruptions, events)
     )
     return (*of_tasks, *_measure_node_boot_times(seen))
+
+
+def collect_milestones(records: Iterable[TraceRecord]) -> dict[str, Milestones]:
+    """Return the milestones of each task, by its ID."""
+    by_task: dict[str, Milestones] = {}
+    for moment, record in _find_task_milestones(records):
+        by_task.setdefault(record.task, {}).setdefault(moment, record)
+    return by_task
 
 
 def _find_delivery_disruptions(records: Iterable[TraceRecord]) -> Iterator[tuple[float, str]]:

@@ -12,6 +12,7 @@ from dataclasses import asdict, dataclass
 
 from simswarm.live.compare.sides import adapt_scenario_to_real_run
 from simswarm.live.validate.differences import Difference, find_differences
+from simswarm.live.validate.failures import UnpredictedFailure, find_unpredicted_failures
 from simswarm.live.validate.prediction import Cell, Prediction, evaluate_predictions
 from simswarm.live.validate.reasons import find_likely_reasons
 from simswarm.live.validate.runs import REAL_COLUMNS, RealColumn, RealRun, Sample
@@ -34,19 +35,22 @@ class Validation:
     runs: Sequence[RealRun]
     expectations: Sequence[Prediction]
     differences: Sequence[Difference]
+    failures: Sequence[UnpredictedFailure]
     reasons: Sequence[str]
 
     @property
     def predicted(self) -> bool | None:
         """True if the simulation predicted the real runs, False if not, None if inconclusive.
 
-        A mispredicted expectation or invariant makes it False. True requires at least one correctly
-        predicted expectation, matching settings, no unmet premise and no doubtful results.
+        A mispredicted expectation, invariant or failure makes it False. True requires at least one
+        correctly predicted expectation, matching settings, no unmet premise and no doubtful result.
         """
         found = [expectation.predicted for expectation in self.expectations]
         if False in found or any(fact.kind == "invariant" for fact in self.differences):
             return False
-        if self.other_settings or self.unmet_premises:
+        if any(failure.is_conclusive for failure in self.failures):
+            return False
+        if self.other_settings or self.unmet_premises or self.failures:
             return None
         cells = (cell for expectation in self.expectations for cell in expectation.real.values())
         return True if True in found and not any(cell.is_doubtful for cell in cells) else None
@@ -62,7 +66,17 @@ class Validation:
         found = [(run.path, run.sample.unmet_premise) for run in self.runs]
         if self.samples and all(sample.unmet_premise for sample in self.samples):
             found.append(("simulated", self.samples[0].unmet_premise))
+        found += (("simulated", text) for text in self._list_releases_failed_only_in_simulation())
         return [f"{source}: {premise}" for source, premise in found if premise]
+
+    def _list_releases_failed_only_in_simulation(self) -> list[str]:
+        failed = self.samples[0].failed_releases if self.samples else {}
+        return [
+            f"{name}: {message}"
+            for name, message in failed.items()
+            if all(name in sample.failed_releases for sample in self.samples)
+            and not any(name in run.sample.failed_releases for run in self.runs)
+        ]
 
     @property
     def engine_versions(self) -> list[str]:
@@ -92,6 +106,7 @@ class Validation:
             "engine_version": next(iter(self.engine_versions), None),
             "stub_images": self.stub_images,
             "facts": [asdict(fact) for fact in self.differences],
+            "failures": [asdict(failure) for failure in self.failures],
             "other_settings": self.other_settings,
             "unmet_premises": self.unmet_premises,
             "reasons": list(self.reasons),
@@ -134,8 +149,9 @@ def evaluate(
     """
     found = evaluate_predictions(scenario, samples, runs, failures or {})
     facts = find_differences(samples, runs)
-    reasons = find_likely_reasons(found, facts, samples, runs)
-    return Validation(scenario, samples, runs, found, facts, reasons)
+    unpredicted = find_unpredicted_failures(samples, runs)
+    reasons = find_likely_reasons(found, facts, unpredicted, samples, runs)
+    return Validation(scenario, samples, runs, found, facts, unpredicted, reasons)
 
 
 def _expectation_to_json(prediction: Prediction) -> JsonObject:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from os.path import isfile
 from pathlib import Path
 from typing import Any
@@ -15,6 +16,8 @@ _FILE_KEYS = re.compile(
     rf"({_STACK}|env_file|{_STACK}/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file))(/\d+)?"
 )
 """Matches the keys, joined by slashes, at which a string is the name of a file."""
+_BIND_KEYS = re.compile(rf"{_STACK}/services/[^/]+/volumes/\d+(/source)?")
+"""Matches the keys of a mount, whose source is a file if it starts with a dot."""
 _COMMAND_KEYS = re.compile(r"events/[^/]+/docker(/command)?")
 _WORD_SEPARATORS = re.compile(r"""[\s=,'"]+""")
 
@@ -34,7 +37,36 @@ def resolve_file_names(path: str, value: Any, origin: Path, folder: Path) -> Any
     """
     if origin.resolve() == folder.resolve():
         return value
-    return _resolve("/".join(split_path(path)), value, origin.absolute(), folder)
+    origin = origin.absolute()
+
+    def check_command(command: str) -> str:
+        _refuse_ambiguous_files(command, origin, folder)
+        return command
+
+    return map_file_names(path, value, lambda name: format_path(origin / name), check_command)
+
+
+def map_file_names(
+    path: str, value: Any, rename: Callable[[str], str], edit_command: Callable[[str], str]
+) -> Any:
+    """Return a setting's value with its file names and its docker commands converted."""
+
+    def convert(keys: str, value: Any) -> Any:
+        match value:
+            case dict():
+                return {key: convert(f"{keys}/{key}", item) for key, item in value.items()}
+            case list():
+                return [convert(f"{keys}/{index}", item) for index, item in enumerate(value)]
+            case str() if _FILE_KEYS.fullmatch(keys):
+                return rename(value)
+            case str() if _BIND_KEYS.fullmatch(keys) and value.startswith("."):
+                source, colon, rest = value.partition(":")
+                return rename(source) + colon + rest
+            case str() if _COMMAND_KEYS.fullmatch(keys):
+                return edit_command(value)
+        return value
+
+    return convert("/".join(split_path(path)), value)
 
 
 def list_possible_file_names(value: Any) -> list[str]:
@@ -47,19 +79,6 @@ def list_possible_file_names(value: Any) -> list[str]:
         case str():
             return [value, *_WORD_SEPARATORS.split(value)]
     return []
-
-
-def _resolve(keys: str, value: Any, origin: Path, folder: Path) -> Any:
-    match value:
-        case dict():
-            return {k: _resolve(f"{keys}/{k}", item, origin, folder) for k, item in value.items()}
-        case list():
-            return [_resolve(f"{keys}/{i}", item, origin, folder) for i, item in enumerate(value)]
-        case str() if _FILE_KEYS.fullmatch(keys):
-            return format_path(origin / value)
-        case str() if _COMMAND_KEYS.fullmatch(keys):
-            _refuse_ambiguous_files(value, origin, folder)
-    return value
 
 
 def _refuse_ambiguous_files(command: str, origin: Path, folder: Path) -> None:

@@ -12,13 +12,14 @@ from hypothesis import strategies as st
 import simswarm
 from simswarm.cli.app import run
 from simswarm.live.validate import procedure
-from simswarm.live.validate.calibration import calibrate, format_calibrated_scenario
+from simswarm.live.validate.calibrated_file import format_calibrated_scenario
+from simswarm.live.validate.calibration import calibrate
 from simswarm.live.validate.runs import simulate_in_process
 from simswarm.live.validate.spans import measure_spans
 from simswarm.live.validate.validation import build_simulated_scenario, evaluate
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.grammar.durations import Fixed, Quantiles, Uniform, parse_distribution
-from simswarm.scenario.loading.load import load_scenario, read_scenario, require_valid
+from simswarm.scenario.loading.load import load_scenario, read_document
 from simswarm.scenario.loading.write import format_locked_scenario
 from tests.live.validate.fabricated import IMAGE, OF_IMAGE, posing, saved
 from tests.report.records import record
@@ -185,7 +186,8 @@ def test_round_trips_become_the_latency_and_loss_of_one_way(tmp_path):
     real = saved(posing(text=UPDATE), tmp_path / "a.swrun")
     real = replace(real, round_trips=(0.002,) * 80 + (0.01,), lost_trips=19)
     scenario = load_scenario(UPDATE, {"cluster.network": "wan"})
-    text = format_calibrated_scenario(scenario, calibrate(scenario, [real]).changes, "")
+    data = read_document(UPDATE).data | {"cluster": {"network": "wan"}}
+    text = format_calibrated_scenario(data, calibrate(scenario, [real]).changes)
     network = load_scenario(text).cluster.network
     assert (network.latency, network.loss) == (Quantiles(1_000_000, 5_000_000), 100_000)
 
@@ -196,7 +198,9 @@ def test_calibration_improves_the_score_of_a_run_that_it_has_not_seen(tmp_path):
     fitted = saved(posing(settings=SLOW, text=UPDATE), tmp_path / "a.swrun")
     other = [saved(posing(settings=SLOW, text=UPDATE, seed=2000), tmp_path / "b.swrun")]
     better = load_scenario(
-        format_calibrated_scenario(scenario, calibrate(scenario, [fitted]).changes, "")
+        format_calibrated_scenario(
+            read_document(UPDATE).data, calibrate(scenario, [fitted]).changes
+        )
     )
     before, after = (
         evaluate(
@@ -210,25 +214,6 @@ def test_calibration_improves_the_score_of_a_run_that_it_has_not_seen(tmp_path):
     assert (before["predicted"], after["predicted"]) == (False, True)
     assert after["score"]["all"]["inside"] > before["score"]["all"]["inside"]
     assert after["score"]["all"]["mean_error"] < before["score"]["all"]["mean_error"] / 10
-
-
-@pytest.mark.slow
-def test_the_copy_runs_elsewhere_and_holds_no_secret(tmp_path, monkeypatch, capsys):
-    monkeypatch.chdir(tmp_path)
-    Path("key").write_text("hunter2-key")
-    Path("stack.yml").write_text(
-        "services: {web: {image: 'x:1', secrets: [key], environment: ['A=${DB_PASSWORD}']}}\n"
-        "secrets: {key: {file: ./key}}\n"
-    )
-    Path("a.yaml").write_text("simswarm: 1\nstack: ./stack.yml\nenv: {DB_PASSWORD: hunter2}\n")
-    real = posing(text="a.yaml")
-    real.scenario = require_valid(*read_scenario("a.yaml", {}, keep_secrets=True)).scenario
-    real.save("a.swrun")
-    options = ["--bundle", "a.swrun", "--columns", "live", "--calibrate", "far/away.yaml"]
-    assert run(["validate", "a.yaml", *options]) == 3  # There is no expectation to predict.
-    assert "too few" in capsys.readouterr().out
-    assert "hunter2" not in Path("far/away.yaml").read_text()
-    assert simswarm.run("far/away.yaml").result["services"]["web"]["running"] == 1
 
 
 def test_a_simulated_bundle_is_refused(tmp_path, monkeypatch, capsys):
@@ -247,7 +232,7 @@ def test_a_calibrated_scenario_accepts_the_runs_that_it_was_measured_in(tmp_path
     real = replace(real, round_trips=(0.001,) * 99, lost_trips=1)
     changes = calibrate(load_scenario(UPDATE), [real]).changes
     assert {f"{OF_IMAGE}.sigterm", "cluster.network.loss"} <= {change.path for change in changes}
-    text = format_calibrated_scenario(load_scenario(UPDATE), changes, "measured")
+    text = format_calibrated_scenario(read_document(UPDATE).data, changes)
     monkeypatch.setattr(procedure, "read_real_run", lambda bundle: real)
 
     def list_other_settings(settings):

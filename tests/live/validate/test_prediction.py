@@ -60,7 +60,7 @@ def test_another_verdict_is_a_miss_even_within_the_tolerance():
 @pytest.mark.parametrize(("seconds", "is_blamed"), [(21.0, True), (15.0, False), (30.0, False)])
 def test_a_limit_is_blamed_only_if_it_separates_similar_times(seconds, is_blamed):
     run = real(ExpectationOutcome("fail", seconds))
-    (reason,) = find_likely_reasons([judged(run)], [], [], [run])
+    (reason,) = find_likely_reasons([judged(run)], [], [], [], [run])
     assert ("but on the other side of its limit" in reason) is is_blamed
 
 

@@ -199,7 +199,7 @@ def test_the_command_prints_three_columns(played, capsys):
         == 0
     )
     assert found["calibration"]["out"] == "measured.yaml"
-    assert "with the times measured in 4 real runs" in Path("measured.yaml").read_text()
+    assert "as measured in 4 real runs" in Path("measured.yaml").read_text()
 
 
 @pytest.mark.slow
