@@ -9,6 +9,7 @@ from __future__ import annotations
 import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 from simswarm.extras import needed_by
 from simswarm.live.containers import prepare_containers
@@ -17,6 +18,7 @@ from simswarm.live.hosts.plan import HostPlan, choose_debian_release, describe_v
 from simswarm.live.load import describe_overload, measure_load
 from simswarm.live.masking import build_masker, fingerprint_secrets, mask_errors, mask_run
 from simswarm.live.options import LiveOptions
+from simswarm.live.program_output import Cause, show_program_output
 from simswarm.live.runner import (
     AnyLiveWorld,
     InterruptedRun,
@@ -53,13 +55,15 @@ def run_live(
     until: Duration | None = None,
     progress: Say = lambda text: None,
     tell: Callable[[Sequence[Line]], None] = lambda lines: None,
+    shown_failures: set[Cause] | None = None,
 ) -> Run:
     """Run a scenario in real time on a live swarm.
 
     The swarm recorded in `folder` is reused if it exists; otherwise a new swarm is started.
 
     `progress` receives a status line, and `tell` the new lines of the story, about once a second.
-    The run waits for these callbacks and for `say`.
+    The run waits for these callbacks and for `say`, which also receives the output of programs that
+    fail. Runs that share `shown_failures` show each such failure only once.
 
     The caller has checked the scenario (`support.py`). Secret values are masked in the run, in
     errors and in everything that the callbacks receive.
@@ -77,6 +81,10 @@ def run_live(
 
     def run_on(world: AnyLiveWorld) -> Run:
         world.save_secret_fingerprints(fingerprint_secrets(masker))
+        shown = set() if shown_failures is None else shown_failures
+        world.on_program_failed = partial(
+            show_program_output, scenario=scenario, shown=shown, say=say
+        )
         runner = create_live_runner(
             scenario, world, until=until, allow_privileges=options.allow_privileges
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from simswarm.live.supervisor.real_time import RealTimeWorld
@@ -10,10 +10,34 @@ from simswarm.runner.initial_stacks import InitialStacks
 from simswarm.runner.simulation import Simulation
 from simswarm.runner.startup import Startup
 from simswarm.runner.stepper import Progress, Stepper
+from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.expect import Availability
+from simswarm.scenario.model.images import shorten_image_name
+from simswarm.scenario.programs.clients import list_services_with_clients
+from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.time import Duration
 
 if TYPE_CHECKING:
     from simswarm.live.traffic import LiveTraffic
+
+
+def find_services_without_clients(
+    scenario: Scenario, inferred: InferenceResult, real_images: Iterable[str]
+) -> frozenset[str]:
+    """Return the services with real images whose port no client and no expectation needs.
+
+    Such a service may be a worker that never opens one. A stub opens its port as simulated.
+    """
+    checks = (expectation.check for expectation in scenario.expect)
+    needed = list_services_with_clients(inferred)
+    needed |= {check.service or "" for check in checks if isinstance(check, Availability)}
+    real = set(map(shorten_image_name, real_images))
+    return frozenset(
+        service.name
+        for service in inferred.services
+        if service.name not in needed
+        and any(shorten_image_name(spec.task.container.image) in real for spec in service.versions)
+    )
 
 
 class RealTimeStartup(Startup):

@@ -62,7 +62,7 @@ class Host:
         self.machine = machine
         self.container = container
         self.address = lan_address(number)
-        self.news: deque[commands.Observation | commands.Exited] = deque()
+        self.news: deque[commands.News] = deque()
         """Unsolicited messages from the guest agent; the consumer removes them from the queue."""
         self.lost = ""
         """The reason why the stream has ended; empty while it is open."""

@@ -22,6 +22,7 @@ from simswarm.files.problems import Problem
 from simswarm.files.userfiles import OptionalOutput
 from simswarm.live.compare.scenarios import compare_scenarios
 from simswarm.live.options import LiveOptions
+from simswarm.live.program_output import Cause
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.validate.calibration import measure_loss
 from simswarm.live.validate.runs import (
@@ -91,6 +92,7 @@ class Validator:
     """The columns on which a run could not be started, with the reason."""
     example: Path | None = None
     """The bundle of one simulated run."""
+    _shown_failures: set[Cause] = field(default_factory=set)
 
     def read_saved_runs(
         self, bundles: Sequence[Bundle], columns: Collection[str], *, calibrates: bool
@@ -219,7 +221,14 @@ class Validator:
         folder = StateFolder(f"validate-{self.mark}-{name}")
         try:
             with self.frontend.show_wait("starting the swarm") as progress:
-                done = run_live(scenario, folder, options, say_indented, progress=progress)
+                done = run_live(
+                    scenario,
+                    folder,
+                    options,
+                    say_indented,
+                    progress=progress,
+                    shown_failures=self._shown_failures,
+                )
         except InterruptedRun as interrupted:
             self._save_real_run(interrupted.run, name)
             raise

@@ -1,7 +1,7 @@
 """The protocol between the supervisor and a guest agent: JSON lines on one multiplexed channel.
 
 supervisor ── CommandRequest(id, command) ──> agent
-supervisor <── CommandResponse(id, result), Observation, Exited ── agent
+supervisor <── CommandResponse(id, result), Observation, Exited, ProgramFailed ── agent
 """
 
 from __future__ import annotations
@@ -368,7 +368,20 @@ class Exited(Value, frozen=True, tag="exited"):
     """The exit code, or the negated signal number if a signal killed the program."""
 
 
-Message = CommandResponse | Observation | Exited
+class ProgramFailed(Value, frozen=True, tag="failed"):
+    """Notification that a container of the user's image exited with an error, or is unhealthy."""
+
+    service: str
+    image: str
+    is_check: bool
+    """True if `exit_code` and `output` are those of its last health check."""
+    exit_code: int
+    output: str
+    """The end of its output, which may contain secrets."""
+
+
+News = Observation | Exited | ProgramFailed
+Message = CommandResponse | News
 
 
 def encode_line(message: CommandRequest | Message) -> bytes:

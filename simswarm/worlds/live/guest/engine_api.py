@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, AsyncIterator
 from typing import Any
 from urllib.parse import urlencode
 
@@ -25,6 +25,21 @@ async def stream(
         NotFound: The engine responded with status 404.
         InvalidSpec: The engine responded with another error status.
     """
+    async with _open_response(method, path, body, query) as reader:
+        while (text := await reader.readline()).endswith(b"\n"):
+            yield json.loads(text)
+
+
+async def read(path: str, /, **query: str) -> bytes:
+    """Send a GET request, and return the bytes of the response. See `stream` for errors."""
+    async with _open_response("GET", path, b"", query) as reader:
+        return await reader.read()
+
+
+@contextlib.asynccontextmanager
+async def _open_response(
+    method: str, path: str, body: bytes, query: dict[str, str]
+) -> AsyncIterator[asyncio.StreamReader]:
     reader, writer = await asyncio.open_unix_connection(ENGINE_SOCKET, limit=MAX_LINE_BYTES)
     with contextlib.closing(writer):
         # An HTTP/1.0 response is not chunked, and ends when the connection closes.
@@ -37,8 +52,7 @@ async def stream(
         if status >= 400:
             error = NotFound if status == 404 else InvalidSpec
             raise error((await reader.read()).decode(errors="replace").strip())
-        while (text := await reader.readline()).endswith(b"\n"):
-            yield json.loads(text)
+        yield reader
 
 
 async def request(method: str, path: str, body: bytes = b"", /, **query: str) -> list[Any]:

@@ -34,6 +34,7 @@ from simswarm.worlds.live.guest import commands, engine_api, stub_image
 from simswarm.worlds.live.guest.boot import Boot
 from simswarm.worlds.live.guest.images import Images
 from simswarm.worlds.live.guest.listening import is_listening
+from simswarm.worlds.live.guest.output import get_last_check, read_log_tail
 from simswarm.worlds.live.guest.power import Power
 from simswarm.worlds.live.guest.roles import sample_lifecycle
 from simswarm.worlds.live.guest.subprocesses import run
@@ -75,6 +76,7 @@ class RunningContainer:
     stub: asyncio.StreamWriter | None = None
     unsent: bytes = b""
     """Commands buffered until the stub is connected."""
+    is_killed_by_event: bool = False
 
     def send_to_stub(self, message: object) -> None:
         """Send a message to the container's stub, or buffer it until the stub is connected."""
@@ -87,7 +89,7 @@ class RunningContainer:
 class Watcher:
     """Tracks the task containers on this host, across reboots."""
 
-    def __init__(self, power: Power, send: Callable[[commands.Observation], None]) -> None:
+    def __init__(self, power: Power, send: Callable[[commands.News], None]) -> None:
         self.running: dict[str, RunningContainer] = {}
         """The running containers, keyed by task ID."""
         self._power = power
@@ -134,6 +136,7 @@ class Watcher:
                 if code != KILLED:
                     self.running[task].send_to_stub(("exit", code))
                 elif (boot := self._power.boot) is not None:
+                    self.running[task].is_killed_by_event = True
                     with contextlib.suppress(SimswarmError):
                         await run(*boot.inside("kill", "-KILL", str(self.running[task].pid)))
             case commands.MakeUnhealthy(task) if task in self.running:
@@ -188,6 +191,8 @@ class Watcher:
             return
         self._images.mark_pulled(config.image)
         at = time.monotonic_ns() - max(0, time.time_ns() - event["timeNano"])
+        if stub_image.LABEL not in labels and config.task in self.running:
+            self._report_failure(self.running[config.task], action, int(labels.get("exitCode", 0)))
         if action == "start":
             await self._on_container_started(boot, event["Actor"]["ID"], config, at, labels)
         elif action == "die":
@@ -203,6 +208,27 @@ class Watcher:
         elif action in _ACTIONS or (action == "kill" and labels.get("signal") == "9"):
             named = _ACTIONS.get(action, "kill")
             self._send_trace_record(build_container_record(named, config), at)
+
+    def _report_failure(self, container: RunningContainer, action: str, exit_code: int) -> None:
+        """Send a real program's output if an event says that it has failed by itself."""
+        was_stopped = container.stopping.is_set() or container.is_killed_by_event
+        if _HEALTH.get(action) is False:
+            spawn(self._send_check_output(container))
+        elif action == "die" and exit_code and not was_stopped:
+            spawn(self._send_log_tail(container, exit_code))
+
+    async def _send_check_output(self, container: RunningContainer) -> None:
+        config = container.config
+        with contextlib.suppress(OSError, SimswarmError):
+            code, output = get_last_check(await _inspect_container(container.id))
+            self._send(commands.ProgramFailed(config.service, config.image, True, code, output))
+
+    async def _send_log_tail(self, container: RunningContainer, code: int) -> None:
+        config = container.config
+        output = ""
+        with contextlib.suppress(OSError, SimswarmError):  # Some log drivers keep nothing.
+            output = await read_log_tail(container.id, has_tty=config.options.tty)
+        self._send(commands.ProgramFailed(config.service, config.image, False, code, output))
 
     async def _on_container_started(
         self, boot: Boot, id: str, config: ContainerConfig, at: Instant, labels: Mapping[str, str]
