@@ -2,7 +2,7 @@
 
 Invariants:
     I1. The text goes only to a callback for the terminal, never into a trace, a result or a bundle.
-    I2. It is masked before it is shortened, so that a cut can't leave a part of a secret.
+    I2. No text that is shown lies next to a cut that was made before it was masked.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ from simswarm.worlds.live.guest.commands import ProgramFailed
 
 MAX_LINES = 5
 MAX_LINE_LENGTH = 300
+MAX_LENGTH = 20_000
+"""The number of characters to mask. The run's events wait meanwhile."""
 _COLOR = re.compile(r"\x1b\[[0-9;]*m")
 
 
@@ -39,11 +41,12 @@ def show_program_output(
     if cause in shown:
         return
     shown.add(cause)
-    masked = mask_program_output(_COLOR.sub("", failure.output), scenario)
-    lines = [line.rstrip() for line in masked.splitlines() if line.strip()][-MAX_LINES:]
+    masked = mask_program_output(_COLOR.sub("", failure.output[-MAX_LENGTH:]), scenario)
+    lines = [line.rstrip() for line in masked.splitlines() if line.strip()]
+    if len(failure.output) > MAX_LENGTH and len(lines) > 1:
+        del lines[0]
     say(f"{failure.service} ({image}) {_describe_failure(failure, has_output=bool(lines))}")
-    for line in lines:
-        # The end is kept, because the engine may have cut the first line within a secret.
+    for line in lines[-MAX_LINES:]:
         say(f"  | {line if len(line) <= MAX_LINE_LENGTH else '…' + line[-MAX_LINE_LENGTH:]}")
 
 

@@ -72,7 +72,8 @@ def test_a_short_secret_is_masked_as_a_word():
 
 
 def test_only_the_last_lines_are_shown_once():
-    lines = show("".join(f"line {number}\n" for number in range(30)) + "y" * 400_000, "again")
+    log = "x" * 400_000 + "".join(f"line {number}\n" for number in range(30)) + "y" * 4000
+    lines = show(log, "again")
     assert lines[:2] == ["web (web:1) exited with code 1; its log ends with:", "  | line 26"]
     assert len(lines) == 6
     assert len(lines[-1]) < 400
@@ -119,14 +120,14 @@ def test_real_programs_explain_their_failures(machine, images, capsys, swarm):
         "until": "10s",
     }
     Path("a.yaml").write_text(json.dumps(scenario))
-    run(["live", "run", "a.yaml", "--swarm", swarm, "--out", "a.swrun", "--format", "json"])
+    run(["live", "run", "a.yaml", "--swarm", swarm, "--out", "runs", "--format", "json"])
     out, err = capsys.readouterr()
     assert json.loads(out)["services"]["worker"]["running"] == 1
     assert err.count("exited with code 3; its log ends with") == err.count("no database") == 1
     assert err.count("Connection refused") == 1
     assert "tulip" not in out + err
     assert "\x1b" not in err
-    with zipfile.ZipFile("a.swrun") as bundle:
+    with zipfile.ZipFile(next(Path("runs").glob("*.swrun"))) as bundle:
         saved = b"".join(map(bundle.read, bundle.namelist()))
     assert "no database" not in out
     assert b"no database" not in saved
