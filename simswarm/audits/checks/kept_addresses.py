@@ -13,11 +13,11 @@ from simswarm.swarm.base.time import MINUTE
 
 def list_kept_address_probes(setup: Setup) -> Iterator[Probe]:
     """Yield a probe for each service whose caller looks its tasks up only once."""
-    assert setup.baseline is not None
     for name, profile in setup.profiles.items():
         route = profile.route
         if route is None or route.kept_host is None:
             continue
+        assert setup.baseline is not None
         caller = route.path[-2]
         weakness = Weakness(
             "deploy-loses-requests",
