@@ -181,16 +181,16 @@ def _describe_failure(ending: Ending, failure: Failure) -> tuple[str, str]:
         case "killed":
             return (
                 "ignored its stop signal (SIGTERM), and was killed after its grace period",
-                "start the program with `exec`, or set `init: true`",
+                "start the program with `exec`, and let it handle the signal",
             )
         case _:
             assert_never(failure)
 
 
 def _compare_results(samples: Sequence[Sample], run: RealRun) -> Iterator[_Occurrence]:
-    for name, error in run.sample.dead_flows.items():
+    for name in run.sample.dead_flows:
         if not any(name in sample.dead_flows for sample in samples):
-            summary = f"no request of '{name}' ever succeeded ({error})"
+            summary = f"no request of '{name}' ever succeeded"
             advice = "check that the target port is the one on which the program listens"
             yield _Occurrence("flow", (name,), summary, advice)
     for name, message in run.sample.failed_releases.items():

@@ -16,7 +16,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:a6c2b21315e950410219ec9cb60f9ee5a8f5cde7c3f80af69af14f8c67ae947a"
+DIGEST = "sha256:7daf2e7ffe210c815a744430eb02c0ff978969b8a4d67e29e951950167d59057"
 STORY = Path(__file__).with_name("control-plane.txt")
 SMALL = """\
 simswarm: 1
