@@ -138,6 +138,13 @@ def test_a_secret_is_also_hidden_where_no_name_marks_it(named):
     assert_hidden(load_scenario(build(check | named, "db:5432:*:me:tulip-7\n", events=[update])))
 
 
+def test_an_error_in_a_scenario_hides_the_secrets_of_its_stack_files():
+    Path("stack.yml").write_text("services: {db: {image: db, command: db --password tulip-7}}")
+    event = "{at: 1s, docker: service update --helth-cmd 'ping -a tulip-7' db}"
+    _, (problem,) = read_scenario(f"simswarm: 1\nstack: stack.yml\nevents: [{event}]", {})
+    assert "ping -a *******" in problem.text()
+
+
 def test_a_config_stays_unchanged_if_a_release_drops_the_variable_with_its_password():
     data = build({"environment": {"DB_PASSWORD": "tulip-7"}}, "db:5432:*:me:tulip-7\n")
     release = build({"environment": {"DB_PASSWORD": "tulip-8"}}, "db:5432:*:me:tulip-7\n")["stack"]
