@@ -29,7 +29,7 @@ cluster: {managers: 1, workers: 3}
 images:
   "shop:1": {listen: 2s}
   "shop:2": {listen: 2s}
-  "shop:3": {listen: 2s, healthy: never}
+  "shop:3": {listen: 2s, healthy: never, sigterm: ignore}
 stack:
   services:
     shop:

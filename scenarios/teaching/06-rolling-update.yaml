@@ -7,7 +7,7 @@ cluster: {managers: 3, workers: 6, zones: [a, b, c], nodes: {w1: {labels: {disk:
 images:
   shop/web:1: {pull: 4s, start: 800ms, healthy: 3s}
   shop/web:2: {pull: 4s, start: 800ms, healthy: 3s}
-  shop/web:3: {pull: 4s, start: 800ms, healthy: never}      # the broken build
+  shop/web:3: {pull: 4s, start: 800ms, healthy: never, sigterm: ignore}      # the broken build hangs
 events:
   - {id: good, at: 60s, update: {service: web, image: shop/web:2}}
   - {id: bad, at: 3m, docker: service update --image shop/web:3 web}

@@ -35,7 +35,8 @@ HUNDRED_PERCENT = 100
 BITS_PER_BYTE = 8
 """A plan's bandwidth is in bytes, a scenario's in bits."""
 SUPPORTED_ACTIONS = (
-    "crash, restart, pause, resume, slow, partition, link, heal, reset, replay, disk, clock, raft"
+    "crash, restart, pause, freeze, resume, slow, partition, link, heal, reset, replay, disk, "
+    "clock, raft"
 )
 _PROBABILITY_KEYS = ("loss", "duplicate", "reorder")
 _LINK_FAULT_KEYS = ("latency", "jitter", *_PROBABILITY_KEYS, "burst", "hold", "drop")

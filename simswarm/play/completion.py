@@ -15,7 +15,7 @@ from simswarm.docker.flags import Flag, FlagSet
 from simswarm.play.playground import Playground
 from simswarm.play.programs.docker import PLAYGROUND_COMMANDS
 from simswarm.play.programs.registry import PROGRAMS
-from simswarm.play.programs.simulation import USAGES
+from simswarm.play.programs.simulation import USAGES, VERBS_WITH_TARGETS
 from simswarm.swarm.base.values import label
 from simswarm.swarm.model.objects import Config, Secret
 
@@ -90,7 +90,7 @@ class _Completer:
                 return self._list_docker_words(rest)
             case ["sim"]:
                 return USAGES
-            case ["sim", "crash" | "restart" | "pause" | "resume" | "partition" | "heal", *_]:
+            case ["sim", verb, *_] if verb in (*VERBS_WITH_TARGETS, "partition"):
                 return [*self._playground.nodes, "leader"]
             case ["sim", "explain"]:
                 return ["task"]

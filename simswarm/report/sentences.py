@@ -164,6 +164,8 @@ def describe_record(record: TraceRecord) -> str | None:
             return describe_crash(record)
         case faults.PowerSwitched():
             return f"{node} is switched {'on' if record.on else 'off'}"
+        case faults.ProcessPaused(machine=True):
+            return f"{node} freezes, with its containers and its network"
         case faults.ProcessPaused():
             return f"dockerd on {node} hangs; its containers keep running"
         case faults.ProcessResumed():

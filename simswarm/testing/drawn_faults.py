@@ -85,6 +85,7 @@ class Faults:
 
     crash = Kind("crash", FORMS["crash"])
     pause = Kind("pause", FORMS["pause"])
+    freeze = Kind("freeze", FORMS["freeze"])
     isolate = Kind("isolate", (isolate,))
     partition = Kind("partition", FORMS["partition"])
     link = Kind("link", FORMS["link"])
@@ -93,7 +94,7 @@ class Faults:
     clock = Kind("clock", FORMS["clock"])
     operate = Kind("operate", FORMS["operate"])
     disk_loss = Kind("disk_loss", _PERMANENT)
-    all = (crash, pause, isolate, partition, link, slow, disk, clock, operate, disk_loss)
+    all = (crash, pause, isolate, partition, link, slow, disk, clock, operate, disk_loss, freeze)
 
     def __call__(
         self,
@@ -108,7 +109,7 @@ class Faults:
         Args:
             nodes: The possible targets: `m1`, `w2`, … If a manager is among them, so is `leader`.
                 Noise on links may also hit all nodes.
-            kinds: The kinds of faults; default: all but `operate` and `disk_loss`.
+            kinds: The kinds of faults; default: all but `freeze`, `operate` and `disk_loss`.
             min_events: The minimum number of faults; 0 allows an empty list.
             max_events: The maximum number of faults; some consist of several events.
 
@@ -138,8 +139,8 @@ faults = Faults()
 
 
 def list_default_kinds(*, operate: bool, disk_loss: bool) -> tuple[Kind, ...]:
-    """Return all fault kinds, including `operate` and `disk_loss` only if requested."""
-    is_wanted = {faults.operate: operate, faults.disk_loss: disk_loss}
+    """Return all fault kinds but `freeze`, and `operate` and `disk_loss` only if requested."""
+    is_wanted = {faults.freeze: False, faults.operate: operate, faults.disk_loss: disk_loss}
     return tuple(kind for kind in faults.all if is_wanted.get(kind, True))
 
 

@@ -266,8 +266,17 @@ class World(ABC):
         host.pause()
         return True
 
+    def freeze(self, name: str) -> bool:
+        """Stop a whole machine, but not its clocks. Return False if it is down or paused."""
+        host = self.host(name)
+        if not host.up or host.paused:
+            return False
+        self._set_fault(name, faults.ProcessPaused(targets=(name,), machine=True), is_active=True)
+        host.freeze()
+        return True
+
     def resume(self, name: str) -> bool:
-        """Resume a paused node. Return False if it isn't paused."""
+        """Resume a paused or frozen node. Return False if it is neither."""
         host = self.host(name)
         if not host.paused:
             return False

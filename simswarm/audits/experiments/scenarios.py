@@ -235,6 +235,8 @@ def _build_release_image(
     if release.kind == "broken":
         listen = "never"
         keys["exit"] = {"after": format_duration(BROKEN_RELEASE_LIFETIME), "code": 1}
+        # An exit with 0 on a failed health check would make the finding depend on a false start.
+        keys["sigterm"] = "ignore"
     if listen:
         keys |= dict.fromkeys(("listen", *(keys.keys() & {"healthy"})), listen)
     return keys

@@ -92,8 +92,13 @@ class DockerNode:
         self.paused = True
         self._fleet.tell(self.name, commands.Signal("engine", "SIGSTOP"))
 
+    def freeze(self) -> None:
+        """Stop all processes of the host, and silence its links."""
+        self.paused = True
+        self._fleet.tell(self.name, commands.Freeze())
+
     def resume(self) -> None:
-        """Resume the node's dockerd with SIGCONT."""
+        """Resume the node's dockerd with SIGCONT, or its whole host after a freeze."""
         self.paused = False
         self._fleet.tell(self.name, commands.Signal("engine", "SIGCONT"))
 
@@ -261,6 +266,11 @@ class DockerWorld(RealTimeWorld):
         """Suspend a node's dockerd; its containers keep running. False if it is down or paused."""
         self._poller.cancel_snapshot(name)
         return super().pause(name)
+
+    def freeze(self, name: str) -> bool:
+        """Stop a whole host. Return False if it is down or paused."""
+        self._poller.cancel_snapshot(name)
+        return super().freeze(name)
 
     def is_registered(self, name: str) -> bool:
         """Return True if a node's dockerd responds, which implies it has a dispatcher session."""

@@ -122,6 +122,11 @@ class HostedNode(LiveNode):
             del self._kills[0]
         return now
 
+    def freeze(self) -> None:
+        """Stop all processes of the host, and silence its links."""
+        self.paused = True
+        self._fleet.tell(self.name, commands.Freeze())
+
     def _suspend_process(self) -> None:
         self._fleet.tell(self.name, commands.Signal("node", "SIGSTOP"))
 

@@ -149,8 +149,12 @@ class LiveNode(ABC):
         self.paused = True
         self._suspend_process()
 
+    def freeze(self) -> None:
+        """Stop the node's machine. Without a host, that is only its process."""
+        self.pause()
+
     def resume(self) -> None:
-        """Resume the node's process with SIGCONT."""
+        """Resume the node's process with SIGCONT, or its whole host after a freeze."""
         self.paused = False
         if self.listening:
             self._running_since = time.monotonic_ns()

@@ -40,7 +40,8 @@ async def require_daemon(invocation: Invocation) -> None:
         if playground.session.now >= deadline:
             raise CommandError(
                 f"error during connect: the Docker daemon did not answer within "
-                f"{format_duration(CONNECT_TIMEOUT)}, because {node} is paused; "
+                f"{format_duration(CONNECT_TIMEOUT)}, "
+                f"because {node} is {truth.describe_pause(node)}; "
                 f"`sim resume {node}` lets it continue"
             )
         await playground.wait(SECOND)

@@ -26,8 +26,9 @@ from simswarm.swarm.base.trace.scenario import EventFired
 USAGES = {
     "crash": ("TARGET…", "cut the power of nodes, such as node2 or leader"),
     "restart": ("TARGET…", "boot crashed nodes"),
-    "pause": ("TARGET…", "freeze dockerd on nodes"),
-    "resume": ("TARGET…", "let paused nodes continue"),
+    "pause": ("TARGET…", "hang dockerd on nodes; their containers keep running"),
+    "freeze": ("TARGET…", "stop whole machines, as a VM snapshot does"),
+    "resume": ("TARGET…", "let paused or frozen nodes continue"),
     "partition": ("A,B [C…]", "split the network; the remaining nodes form one more group"),
     "heal": ("[TARGET…]", "end all network faults, or those of some nodes"),
     "event": ("'YAML'", "inject any scenario event, such as '{crash: leader, for: 30s}'"),
@@ -41,6 +42,7 @@ USAGES = {
     "save": ("NAME", "save the session as a scenario file for `simswarm run`"),
 }
 """The arguments and the summary of each subcommand."""
+VERBS_WITH_TARGETS = ("crash", "restart", "pause", "freeze", "resume", "heal")
 _FILE_NAME = re.compile(r"\w[\w .+-]{0,99}")
 
 
@@ -57,7 +59,7 @@ async def sim(invocation: Invocation) -> int:
     match invocation.arguments:
         case [] | ["help" | "-h"] | [*_, "--help"]:
             await invocation.print(format_sim_help())
-        case ["crash" | "restart" | "pause" | "resume" | "heal" as verb, *targets] if targets:
+        case [verb, *targets] if verb in VERBS_WITH_TARGETS and targets:
             await _inject(invocation, {verb: _split_targets(targets)})
         case ["heal"]:
             await _inject(invocation, {"heal": "all"})
@@ -198,7 +200,9 @@ def _describe_status(invocation: Invocation) -> list[str]:
     if session.runner.state.committed.cluster is None:
         lines.append("there is no swarm yet")
     elif truth.leader and not session.runner.state.has_working_leader():
-        reason = "is paused" if truth.leader in truth.paused else "has lost its quorum"
+        reason = "has lost its quorum"
+        if truth.leader in truth.paused:
+            reason = f"is {truth.describe_pause(truth.leader)}"
         lines.append(f"{truth.leader} can't commit changes: it {reason}")
     elif reason := simulation.convergence.explain_unconverged():
         lines.append(f"not converged: {reason}")

@@ -114,7 +114,8 @@ async def _control_daemon(invocation: Invocation, verb: str) -> int:
     if verb not in ("start", "stop", "restart", "status", "is-active"):
         raise build_not_simulated_error(f"'{verb}' for docker; use start, stop, restart or status")
     if host.paused:
-        raise CommandError(f"{node} is paused; `sim resume {node}` resumes it")
+        state = "frozen" if host.frozen else "paused"
+        raise CommandError(f"{node} is {state}; `sim resume {node}` resumes it")
     if verb in ("status", "is-active"):
         await invocation.print("active" if host.up else "inactive")
         return 0 if host.up else SERVICE_INACTIVE

@@ -56,6 +56,12 @@ class ContainerSpan:
     """The `process.crash` that killed the container, if one did."""
     lost_at: Instant | None = None
     """The time of that crash, or of the fault after which the managers marked the node as down."""
+    is_frozen: bool = False
+
+    @property
+    def is_working(self) -> bool:
+        """True if the container is healthy, and its machine isn't frozen."""
+        return self.is_healthy and not self.is_frozen
 
 
 @dataclass(slots=True)
@@ -370,14 +376,18 @@ class RunHistory:
                 self._memory[node].lose_all(record.t_ns)
                 self.without_session.add(node)
                 self.outages[node] = record
+                if record.containers != "die":
+                    self._set_frozen(record, is_frozen=False)
                 if record.lose == "disk":
                     self.without_swarm.add(node)
             case nodes.NodeLeft():
                 self.without_swarm.add(node)
             case faults.ProcessPaused():
                 self.outages[node] = record
+                self._set_frozen(record, is_frozen=bool(record.machine))
             case faults.ProcessBooted() | faults.ProcessRestarted() | faults.ProcessResumed():
                 self.outages.pop(node, None)
+                self._set_frozen(record, is_frozen=False)
             case committed.NodeStateChanged() | committed.NodeRemoved():
                 self._on_node_record(record)
             case consensus.NewClusterForced():
@@ -452,7 +462,7 @@ class RunHistory:
             case containers.ContainerChanged(action="die" | "remove") if container:
                 del self.running[record.task]
                 container.end = record.t_ns
-                if container.is_healthy:
+                if container.is_working:
                     self.services[container.service].count_container(container, -1, record.t_ns)
                 outage = self.outages.get(record.node)
                 if isinstance(outage, faults.ProcessCrashed) and outage.containers == "die":
@@ -465,10 +475,21 @@ class RunHistory:
                 container.changed_at = record.t_ns
 
     def _set_health(self, container: ContainerSpan, record: TraceRecord, is_healthy: bool) -> None:
-        if change := is_healthy - container.is_healthy:
-            self.services[container.service].count_container(container, change, record.t_ns)
+        was_working = container.is_working
         container.is_healthy = is_healthy
         container.changed_at = record.t_ns
+        self._count_change(container, was_working, record.t_ns)
+
+    def _set_frozen(self, record: TraceRecord, *, is_frozen: bool) -> None:
+        for container in self.running.values():
+            if container.node == record.node:
+                was_working = container.is_working
+                container.is_frozen = is_frozen
+                self._count_change(container, was_working, record.t_ns)
+
+    def _count_change(self, container: ContainerSpan, was_working: bool, t: Instant) -> None:
+        if change := container.is_working - was_working:
+            self.services[container.service].count_container(container, change, t)
 
     def _end_role(self, record: TraceRecord) -> None:
         if role := self.current_roles.pop(record.node, None):

@@ -49,8 +49,9 @@ class QuorumTracker:
                 joined again is listed twice, but has one vote.
             absent: The voters that have moved to another group.
         """
-        if leader in self._history.outages:
-            return f"{leader} is frozen"
+        if outage := self._history.outages.get(leader):
+            is_frozen = isinstance(outage, ProcessPaused) and outage.machine
+            return f"{leader} is {'frozen' if is_frozen else 'paused'}"
         votes = sum(
             self._can_acknowledge(voter, leader) for voter in set(voters).difference(absent)
         )

@@ -196,8 +196,9 @@ class SwarmContext:
         outage = self.history.outages.get(node)
         if outage is None:
             return None
-        is_paused = isinstance(outage, faults.ProcessPaused)
-        return f"{node} is paused" if is_paused else f"Docker isn't running on {node}"
+        if isinstance(outage, faults.ProcessPaused):
+            return f"{node} is {'frozen' if outage.machine else 'paused'}"
+        return f"Docker isn't running on {node}"
 
     def describe_missing_session(self, node: str) -> str | None:
         """Return a reason if a node's agent isn't connected to the dispatcher."""

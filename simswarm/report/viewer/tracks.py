@@ -219,7 +219,7 @@ class Tracks:
             case faults.PowerSwitched():
                 self._update_node(node, outage="booting" if record.on else "no power")
             case faults.ProcessPaused():
-                self._update_node(node, outage="frozen")
+                self._update_node(node, outage="frozen" if record.machine else "paused")
             case faults.ProcessResumed():
                 self._update_node(node, outage="")
             case faults.ProcessCrashed():

@@ -37,7 +37,7 @@ class OverlappingFaults:
             return
         overlap = _Overlap(firing, now + event.undo_after)
         for name in nodes:
-            self._overlaps.setdefault((event.verb, name), []).append(overlap)
+            self._overlaps.setdefault((_get_kind(event), name), []).append(overlap)
 
     def forget_ended(self, event: Event, nodes: Sequence[str]) -> None:
         """Stop tracking the faults that a `restart` or `resume` of `nodes` has ended on purpose."""
@@ -51,6 +51,11 @@ class OverlappingFaults:
         """Mark the faults that have ended too early, because `event` was just undone on `nodes`."""
         verb = event.verb
         for name in nodes:
-            for firing, end in self._overlaps.pop((verb, name), ()):
+            for firing, end in self._overlaps.pop((_get_kind(event), name), ()):
                 if now < end:
                     firing.missed = f"the end of an earlier {verb} of {name} cut it short"
+
+
+def _get_kind(event: Event) -> str:
+    """Return an event's verb, but `pause` for a freeze, whose end also ends a pause."""
+    return "pause" if event.freeze is not None else event.verb

@@ -90,6 +90,7 @@ def _count_faulty_managers(outages: Sequence[Outage]) -> int:
 _ENDED_BY: dict[str, type] = {
     "crash": actions.Restart,
     "pause": actions.Resume,
+    "freeze": actions.Resume,
     "partition": actions.Heal,
     "link": actions.Heal,
 }

@@ -142,7 +142,12 @@ def zone_power_loss(rng: RandomStream, scope: Scope, slot: TimeSlot) -> list[Eve
     return [_build_event(slot, crash={"target": _to_target_selector(names), "lose": "unsynced"})]
 
 
-def freeze(rng: RandomStream, scope: Scope, slot: TimeSlot) -> list[EventData]:
+def freeze_machines(rng: RandomStream, scope: Scope, slot: TimeSlot) -> list[EventData]:
+    """Generate a fault that stops random machines."""
+    return [_build_event(slot, freeze=_to_target_selector(scope.pick_nodes(rng)))]
+
+
+def pause_nodes(rng: RandomStream, scope: Scope, slot: TimeSlot) -> list[EventData]:
     """Generate a fault that suspends the processes of random nodes."""
     return [_build_event(slot, pause=_to_target_selector(scope.pick_nodes(rng)))]
 
@@ -350,7 +355,8 @@ def restart_node(rng: RandomStream, scope: Scope, slot: TimeSlot) -> list[EventD
 
 FORMS: dict[str, tuple[Form, ...]] = {
     "crash": (kill, power_loss, power_loss_mid_step, zone_power_loss),
-    "pause": (freeze,),
+    "pause": (pause_nodes,),
+    "freeze": (freeze_machines,),
     "slow": (slow_down,),
     "partition": (isolate, split, isolate_zone, bridge_only, flapping),
     "link": (noise, one_way_loss, hold_messages, swizzle_clog, gray_failure),

@@ -157,6 +157,12 @@ class Quirk(Enum):
         "handled meanwhile, and replaces their tasks.",
         "swarmkit manager/dispatcher/dispatcher.go (markNodeNotReady), heartbeat/heartbeat.go",
     )
+    FALSE_START = (
+        "A container that exits with 0 before it is healthy is reported as running for a moment, "
+        "so a start-first update may stop the healthy old task, and miss its rollback.",
+        "moby daemon/cluster/executor/container/controller.go (Start); swarmkit "
+        "manager/orchestrator/update/updater.go (updateTask)",
+    )
     START_BEFORE_SECRETS = (
         "After a reboot, a node may start a task before it has received the task's secrets and "
         "configs again, so the task fails.",

@@ -496,7 +496,7 @@ def _describe_node_fault(view: ClusterView, task: Task) -> str | None:
     if name in view.truth.down:
         return "is down" if node.is_down else "is down (not yet detected)"
     if name in view.truth.paused:
-        return "is frozen"
+        return f"is {view.truth.describe_pause(name)}"
     if name in view.truth.stopping:
         return "is shutting down"
     if name in view.truth.left:

@@ -45,7 +45,7 @@ from simswarm.swarm.model.specs import Availability, ServiceSpec
 from simswarm.swarm.model.strategies import Strategy
 from simswarm.worlds.sim.machine.images import find_matching_image_name
 
-Fault = Literal["crash", "pause", "slow", "partition", "link", "disk", "clock", "operate"]
+Fault = Literal["crash", "pause", "freeze", "slow", "partition", "link", "disk", "clock", "operate"]
 """The kinds of random faults; `operate` is a burst of operator commands."""
 _DRAWN = re.compile(r"nemesis-[0-9]+")
 

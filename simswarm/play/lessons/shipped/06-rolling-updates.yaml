@@ -87,12 +87,12 @@ steps:
       leaves a gap in its slot.
 
   - text: >-
-      Version 3 has a bug. Make its health check fail in the simulation. The warning that no service
-      uses the image yet is expected.
+      Version 3 hangs: it passes no health check, and ignores its stop signal. Tell the simulation
+      so. The warning that no service uses the image yet is expected.
     node: node1
-    command: "sim event 'image: {shop/web:3: {healthy: never}}'"
+    command: "sim event 'image: {shop/web:3: {healthy: never, sigterm: ignore}}'"
     done_when:
-      ran: sim event .*shop/web:3.*never
+      ran: sim event .*shop/web:3.*(never.*ignore|ignore.*never)
 
   - text: "Release version 3. Predict: how many of the three working tasks will Swarm stop?"
     node: node1
@@ -124,11 +124,11 @@ steps:
     command: docker service ps shop_web
     done_when:
       ran: docker (service|stack) ps
-      output: shop/web:3 .*(Failed|Complete)
+      output: shop/web:3 .*Failed
       cluster: services.shop_web.update_state.startsWith('rollback')
     explanation: >-
-      Version 3 never became healthy, so Swarm stopped it and rolled the service back. It is
-      `Complete`, not `Failed`, because it exited with status 0 when it was stopped. With
+      Version 3 never became healthy, so Swarm stopped it and rolled the service back. Its exit
+      code is 137, because it had to be killed after its grace period of 10 s. With
       `parallelism: 1`, it is tried in one slot only. With `order: start-first`, all three tasks of
       version 2 keep running. With `stop-first`, that slot serves no requests until the rollback has
       started version 2 again.

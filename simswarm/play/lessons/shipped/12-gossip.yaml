@@ -34,7 +34,7 @@ steps:
       event: ack from node[23] \(arrived
     explanation: The helper's links work, so it has passed on the ack, and nobody is suspected.
 
-  - text: Repair the link, and freeze the Docker daemon of `node4`.
+  - text: Repair the link, and pause the Docker daemon of `node4`.
     node: node1
     command: sim heal; sim pause node4
     layer: gossip

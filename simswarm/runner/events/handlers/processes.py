@@ -8,7 +8,7 @@ A crash or restart may also target a switch or a rack, which then loses or regai
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TypeAlias, assert_never
@@ -70,7 +70,8 @@ class ProcessHandler:
 
     def describe_active_faults(self) -> list[str]:
         """Describe the active faults of processes, other than crashes."""
-        return [f"{name} is paused" for name in self._view.truth.paused]
+        truth = self._view.truth
+        return [f"{name} is {truth.describe_pause(name)}" for name in truth.paused]
 
     # ── crash ────────────────────────────────────────────────────────────────────────────────
 
@@ -197,25 +198,31 @@ class ProcessHandler:
         nodes, missed = self._targets.resolve(occurrence, action.target)
         running = tuple(name for name in nodes if truth.is_up(name))
         stopped = [name for name in nodes if name not in running]
+        is_freeze = isinstance(action, actions.Freeze)
 
         remarks = self._targets.describe_missing(occurrence, action.target, nodes)
-        remarks += _describe_skipped(stopped, "not running", "pause")
+        remarks += _describe_skipped(stopped, "not running", occurrence.event.verb)
         no_effect = None
         if not running:
             no_effect = NoEffect.SATISFIED if nodes else NoEffect.FAILED
         if nodes and all(name in truth.down for name in nodes):
-            missed = f"nothing was paused because {nodes[0]} is down"
+            missed = f"nothing was {'frozen' if is_freeze else 'paused'} because {nodes[0]} is down"
+        if is_freeze and (spared := list(filter(truth.is_up_or_paused, stopped))):
+            missed = f"{spared[0]} wasn't frozen, because its dockerd is paused; resume it first"
+        stop = self._world.freeze if is_freeze else self._world.pause
         return PreparedAction(
             targets=nodes,
             remarks=remarks,
             missed=missed,
             no_effect=no_effect,
-            apply=partial(self._pause, running, stopped),
+            apply=partial(self._pause, stop, running, stopped),
         )
 
-    def _pause(self, nodes: tuple[str, ...], skipped: Sequence[str]) -> AppliedAction:
+    def _pause(
+        self, stop: Callable[[str], bool], nodes: tuple[str, ...], skipped: Sequence[str]
+    ) -> AppliedAction:
         for name in nodes:
-            self._world.pause(name)
+            stop(name)
         return AppliedAction(
             nodes=nodes,
             skipped_nodes=skipped,

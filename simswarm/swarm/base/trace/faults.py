@@ -145,13 +145,14 @@ class PowerSwitched(TraceRecord, frozen=True, kw_only=True, tag="process.power")
 
 
 class ProcessPaused(TraceRecord, frozen=True, kw_only=True, tag="process.pause"):
-    """The process is paused."""
+    """The process is paused; with `machine`, its containers and its network are frozen too."""
 
     targets: tuple[str, ...]
+    machine: bool | None = None
 
 
 class ProcessResumed(TraceRecord, frozen=True, kw_only=True, tag="process.resume"):
-    """A paused process resumes."""
+    """A paused process or a frozen machine resumes."""
 
     targets: tuple[str, ...]
 

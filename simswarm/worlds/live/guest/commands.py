@@ -141,10 +141,14 @@ class GetTraceSize(Value, frozen=True, tag="trace_size"):
 
 
 class Signal(Value, frozen=True, tag="signal"):
-    """Command to send a signal to a program, if it is running."""
+    """Command to send a signal to a program, if it is running. SIGCONT also ends a `Freeze`."""
 
     program: Program
     name: Literal["SIGSTOP", "SIGCONT", "SIGTERM"]
+
+
+class Freeze(Value, frozen=True, tag="freeze"):
+    """Command to stop all processes and silence the links, at most until its sender disconnects."""
 
 
 class MakeDirectories(Value, frozen=True, tag="folders"):
@@ -325,6 +329,7 @@ Command = (
     | Kill
     | GetTraceSize
     | Signal
+    | Freeze
     | MakeDirectories
     | ListPrograms
     | ReadLog

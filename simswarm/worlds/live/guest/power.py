@@ -23,6 +23,7 @@ from simswarm.worlds.live.guest.boot import DISK, STATE, Boot
 from simswarm.worlds.live.guest.commands import JoinLAN, PowerOff, Program, StartNode
 from simswarm.worlds.live.guest.disk import Disk
 from simswarm.worlds.live.guest.faults import LinkFaults
+from simswarm.worlds.live.guest.freeze import set_links_silent
 from simswarm.worlds.live.sharedkey import KEY_FILE
 
 NODE_MODULE = "simswarm.worlds.live.node_process"
@@ -45,6 +46,7 @@ class Power:
         self.faults = LinkFaults()
         self._disk = Disk()
         self._lock = asyncio.Lock()
+        self._is_frozen = False
 
     @property
     def address(self) -> str:
@@ -133,6 +135,7 @@ class Power:
             if boot is not None:
                 await boot.wait_until_torn_down()
                 container.remove_leftover_cgroups()
+            await self._end_freeze()
             if is_silent:
                 await self.faults.disconnect()
             if erases:
@@ -141,14 +144,37 @@ class Power:
             self._lock.release()
 
     async def kill(self, program: Program) -> None:
-        """Kill a program with SIGKILL."""
+        """Kill a program with SIGKILL, which ends a freeze."""
         async with self._lock:
             if self.boot is not None:
                 await self.boot.kill(program)
+            await self._end_freeze()
+
+    async def freeze(self) -> None:
+        """Silence the links, and stop all processes."""
+        async with self._lock:
+            if self.boot is not None:
+                self._is_frozen = True
+                await set_links_silent(is_silent=True)
+                await self.boot.signal_all(signal.SIGSTOP)
+
+    async def thaw(self) -> None:
+        """End a freeze, if there is one."""
+        async with self._lock:
+            await self._end_freeze()
+
+    async def _end_freeze(self) -> None:
+        if self._is_frozen:
+            self._is_frozen = False
+            await set_links_silent(is_silent=False)
+            if self.boot is not None:
+                await self.boot.signal_all(signal.SIGCONT)
 
     async def send_signal(self, program: Program, number: signal.Signals) -> None:
-        """Send a signal to a program, if it is running."""
+        """Send a signal to a program, if it is running. SIGCONT also ends a freeze."""
         async with self._lock:
+            if number is signal.SIGCONT:
+                await self._end_freeze()
             if self.boot is not None:
                 self.boot.send_signal(program, number)
 

@@ -25,8 +25,8 @@ from functools import partial
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.time import SECOND, Duration
 from simswarm.swarm.model.versions import DEFAULT_RULES, Rules
-from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import Container, ProbeResult
+from simswarm.worlds.sim.machine.processor import Processor
 
 CHECK_INTERVAL: Duration = 30 * SECOND
 CHECK_TIMEOUT: Duration = 30 * SECOND
@@ -41,7 +41,7 @@ MAX_PROBE_RESULTS = 100
 class HealthMonitor:
     """Simulates the health check of one container, beginning when the container starts."""
 
-    env: SimEnvironment
+    env: Processor
     container: Container
     rules: Rules
     ready: Duration | None

@@ -19,9 +19,9 @@ from simswarm.swarm.base.engine import (
     LogLine,
     ReadLog,
 )
-from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.containers import Container, EngineSink
 from simswarm.worlds.sim.machine.node_images import LOOKUP_TIME
+from simswarm.worlds.sim.machine.processor import Processor
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -37,7 +37,7 @@ class _LogReader:
 class LogReaders:
     """The active `ReadLog` commands of one engine."""
 
-    _env: SimEnvironment
+    _env: Processor
     _containers: Mapping[str, Container]
     _sink: EngineSink
     _open: dict[int, _LogReader] = field(default_factory=dict)

@@ -24,9 +24,9 @@ from typing import Literal, NamedTuple
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration, Instant
 from simswarm.swarm.base.trace.containers import ContainerOutOfMemory, MemoryUsageChanged
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.worlds.sim.kernel import SimEnvironment
 from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.containers import KILLED, Container
+from simswarm.worlds.sim.machine.processor import Processor
 
 EXEMPT_SCORE = -1000
 """The `oom_score_adj` of a process that is never killed on a full machine."""
@@ -50,7 +50,7 @@ class PredictedKill(NamedTuple):
 class MachineMemory:
     """Tracks the memory in use on one machine, and kills containers when it runs out."""
 
-    _env: SimEnvironment
+    _env: Processor
     _machine: Machine
     _on_exit: Callable[[tuple[Container, int]], None]
     """Callback that ends a container with the given exit code."""

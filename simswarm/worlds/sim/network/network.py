@@ -194,9 +194,14 @@ class Network:
 
     def on_node_booted(self, port: Port) -> None:
         """Mark a node as reachable after a boot. Its connections from before will be reset."""
-        port.running = port.powered = True
+        port.running = True
         port.chain = port.trust = b""
         port.incarnation += 1
+        self.on_reachable(port)
+
+    def on_reachable(self, port: Port) -> None:
+        """Let a host's kernel respond again, after a boot or a freeze."""
+        port.powered = True
         self.manager_connections.on_paths_changed()
         for stream in list(port.incoming.values()):
             stream.release()
@@ -204,6 +209,7 @@ class Network:
     def on_node_crashed(self, port: Port, *, silent: bool) -> None:
         """Mark a node's process as dead. With `silent`, the host has lost power as well."""
         closing = {} if silent else self._list_connections(port)
+        was_frozen = not port.powered
         port.running = False
         port.powered = not silent
         port.incarnation += 1
@@ -214,13 +220,15 @@ class Network:
                     flow.abandon()
             flows.clear()
         self.manager_connections.on_node_crashed(port)
+        if was_frozen and not silent:
+            self.on_reachable(port)
         for (name, channel), at in closing.items():
             peer = self._ports[name]
             lost = _ConnectionLost(name, peer.incarnation, port.name, channel, port.incarnation)
             self._env.call_at(at, self._on_connection_lost, lost)
 
     def on_powered_off(self, port: Port) -> None:
-        """Silence a host whose process has already ended."""
+        """Silence a host whose process has already ended, or that freezes."""
         port.powered = False
         self.manager_connections.on_paths_changed()
 

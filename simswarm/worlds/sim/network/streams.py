@@ -131,7 +131,7 @@ class Port:
         self.running = False
         """True if the node's process exists. Even if it is paused, the kernel receives packets."""
         self.powered = False
-        """True if the host has power, so that its kernel responds even if no process runs."""
+        """True if the host's kernel responds, even without a process: it is on, and not frozen."""
         self.queue_for_peer: Callable[[Stream, bytes], bool] | None = None
         """Hook that queues Raft frames on slow links, and returns True if it did so."""
         self.list_raft_members: Callable[[], tuple[Member, ...]] | None = None
@@ -354,7 +354,7 @@ class Stream(TcpFlow):
     def _on_frame_arrival(self, frame: bytes) -> None:
         if self.broken:
             self._trace_dropped_frame(frame, "stream broke")
-        elif self.link.stalls_streams or self.target.incarnation != self.incarnation:
+        elif not self._is_target_reachable() or self.target.incarnation != self.incarnation:
             self._on_undeliverable_frame(frame)
         elif not self._has_delivered:
             self._has_delivered = True
@@ -392,7 +392,7 @@ class Stream(TcpFlow):
             self._trace_dropped_frame(frame, "sender crashed")  # It won't be retransmitted.
         elif self.link.stalls_streams:
             self._requeue_frame(frame)
-        elif not target.running and not target.powered:
+        elif not target.powered:
             self._requeue_frame(frame)  # The host doesn't respond, so TCP keeps retransmitting.
         elif self.incarnation == _RESET:
             self._trace_dropped_frame(frame, "stream reset")
@@ -598,7 +598,7 @@ class Datagrams(Flow):
             self._trace_dropped_frame(frame, "link cut")
         elif self.generation != self.link.generation:
             self._trace_dropped_frame(frame, "lost")
-        elif not self.target.running:
+        elif not (self.target.running and self.target.powered):
             self._trace_dropped_frame(frame, "nobody there")
         elif self.queued >= DATAGRAM_QUEUE_LIMIT:
             self._trace_dropped_frame(frame, "buffer full")

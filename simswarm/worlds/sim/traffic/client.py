@@ -107,7 +107,7 @@ class SimulatedClient:
         while names:
             host = hosts[names.pop(self.entropy.integer(0, len(names) - 1))]
             tables = get_routing_tables(host)
-            if tables is None:
+            if tables is None or host.frozen:
                 continue
             if not needs_network or any(map(tables.is_attached_to, request.networks)):
                 return host.name

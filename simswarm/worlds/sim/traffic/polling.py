@@ -15,7 +15,7 @@ from typing import TypeAlias, TypeVar
 
 from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import MILLISECOND, SECOND, Duration
-from simswarm.worlds.sim.kernel import SimEnvironment
+from simswarm.worlds.sim.machine.processor import Processor
 from simswarm.worlds.sim.traffic.applications import (
     Candidates,
     Discovery,
@@ -43,7 +43,7 @@ class _HealthChecker:
 
     def __init__(
         self,
-        env: SimEnvironment,
+        env: Processor,
         probe: Probe,
         check: ProxyHealthCheck,
         backends: Sequence[Destination],
@@ -85,7 +85,7 @@ class PolledRoutes:
     _names: Sequence[str]
     _networks: Sequence[str]
     _entropy: Entropy
-    _env: SimEnvironment
+    _env: Processor
     _probe: Probe
     _found: dict[str, list[Candidates]] = field(default_factory=dict)
     _failure: str = ""

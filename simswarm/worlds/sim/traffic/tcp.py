@@ -64,7 +64,7 @@ def is_blocked(link: Link) -> bool:
 
 def find_entry_failure_cause(host: Host) -> str:
     """Return the reason why an entry node can't handle requests, or an empty string if it can."""
-    return "" if host.port.powered else f"{host.name} is down"
+    return "" if host.port.powered else f"{host.name} is {'frozen' if host.frozen else 'down'}"
 
 
 class Path:
@@ -129,8 +129,8 @@ class Path:
         return self._target.port.powered and not is_blocked(self._back)
 
     def _find_node_failure(self) -> str:
-        if not self._target.port.powered:
-            return f"{self._target.name} is down"
+        if failure := find_entry_failure_cause(self._target):
+            return failure
         if get_routing_tables(self._entry) not in (None, self.tables):
             return f"{self._entry.name} went down"
         return find_entry_failure_cause(self._entry)
