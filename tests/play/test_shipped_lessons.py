@@ -143,3 +143,26 @@ def test_the_teaching_page_names_every_lesson_in_order() -> None:
     names = [lesson.name for lesson in LESSONS]
     quoted = re.findall(r"`([a-z-]+)`", (DOCS / "teaching.md").read_text())
     assert [word for word in dict.fromkeys(quoted) if word in names] == names
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        pytest.param(range(4, 9), marks=pytest.mark.slow),
+        pytest.param(range(9, 109), marks=pytest.mark.soak),
+    ],
+)
+def test_the_broken_release_of_the_lesson_never_stops_an_old_task(seeds: range) -> None:
+    (lesson,) = (lesson for lesson in LESSONS if "rolling-updates" in lesson.name)
+
+    async def take(seed: int) -> str:
+        async with take_lesson(lesson, seed) as student:
+            for index, step in enumerate(lesson.steps):
+                if step.node is not None:
+                    await student.type(step.node, f"sleep 0.{seed * 37 % 100:02}")
+                await student.do(step)
+                assert student.progress.done > index, f"seed {seed}: {step.text}"
+            return student.playground.session.recording()
+
+    for seed in seeds:
+        assert "false start" not in str(simswarm.run(asyncio.run(take(seed))).story())

@@ -21,7 +21,12 @@ TEMPLATE = Path(__file__).with_name("page.txt")
 MARKERS = "osD^vP<X>"
 TICKS = (1, 2, 5, 10, 20, 50, 100)
 GROUPS = {
-    "Swarm's timers: crashes and partitions": ("leader-crash", "worker-crash", "short-partition"),
+    "Swarm's timers: crashes, freezes and partitions": (
+        "leader-crash",
+        "worker-crash",
+        "worker-freeze",
+        "short-partition",
+    ),
     "the machine's speed: updates, drains and scaling": (
         "rolling-update",
         "rollback",

@@ -19,6 +19,7 @@ SCENARIOS = (
     "rollback",
     "drain",
     "scale-up",
+    "worker-freeze",
 )
 FAULT_TIME_KEY = "events.0.at"
 FAULT_TIMES = ("1s", "2.2s", "3.4s", "4.6s", "5.8s")
