@@ -5,10 +5,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import simswarm
+from simswarm.hunt.swarm.simplifications import generate_simpler_variants
 from simswarm.swarm.base.trace.committed import NodeStateChanged
 from simswarm.swarm.base.trace.containers import ContainerRecord
 from simswarm.swarm.base.trace.faults import ProcessPaused, ProcessResumed
 from simswarm.testing import faults
+from simswarm.testing.drawn_faults import list_default_kinds
 
 pytestmark = pytest.mark.slow
 ON_W1 = {"placement": {"constraints": ["node.hostname == w1"]}}
@@ -120,7 +122,11 @@ def test_the_swarm_recovers_from_a_nemesis_that_freezes(seed):
 
 
 def test_only_a_test_that_names_the_kind_draws_freezes():
-    from simswarm.testing.drawn_faults import list_default_kinds
-
     assert faults.freeze in faults.all
     assert faults.freeze not in list_default_kinds(operate=True, disk_loss=True)
+
+
+def test_a_scenario_whose_nemesis_has_a_range_can_be_shrunk():
+    nemesis = {"between": "0s..20s", "every": "5s", "for": "1s..30s", "pick": ["freeze"]}
+    variants = list(generate_simpler_variants({"cluster": {"workers": 2}, "nemesis": nemesis}))
+    assert {"cluster": {"workers": 1}, "nemesis": nemesis} in variants
