@@ -130,3 +130,11 @@ def test_a_scenario_whose_nemesis_has_a_range_can_be_shrunk():
     nemesis = {"between": "0s..20s", "every": "5s", "for": "1s..30s", "pick": ["freeze"]}
     variants = list(generate_simpler_variants({"cluster": {"workers": 2}, "nemesis": nemesis}))
     assert {"cluster": {"workers": 1}, "nemesis": nemesis} in variants
+
+
+def test_a_node_that_was_marked_down_is_ready_only_after_a_retransmission_or_a_timeout():
+    """On Engine 28, that took 1.0 to 5.2 s after a freeze of 25 s (`results/validation.json`)."""
+    ready = {"eventually": "nodes.w1.status == 'ready'", "after": "freeze + 25s", "within": "9s"}
+    scenario = build([stall(length="25s")], expect=[ready])
+    waits = [simswarm.run(scenario, seed=seed).expectations[0].measured for seed in range(1, 11)]
+    assert min(waits) < 2 < 4 < max(waits) < 5.5

@@ -21,3 +21,4 @@ expect:
   - {name: node down, eventually: nodes.w2.status == 'down', after: freeze, within: 60s}
   - {name: converged, converged: {after: freeze, within: 60s}}
   - {name: failed requests, availability: {flow: calls, failed_requests: 1000, during: freeze..freeze + 40s}}
+  - {name: node ready, eventually: "nodes.w2.status == 'ready'", after: freeze + 25s, within: 60s}

@@ -206,6 +206,12 @@ class Network:
         for stream in list(port.incoming.values()):
             stream.release()
 
+    def delay_session_responses(self, port: Port, lost_at: Instant) -> None:
+        """Hold back the managers' responses to an agent that missed a segment of its session."""
+        for stream in _list_incoming_streams(port):
+            if stream.channel is Channel.CONTROL:
+                stream.wait_for_retransmission(lost_at)
+
     def on_node_crashed(self, port: Port, *, silent: bool) -> None:
         """Mark a node's process as dead. With `silent`, the host has lost power as well."""
         closing = {} if silent else self._list_connections(port)

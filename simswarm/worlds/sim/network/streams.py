@@ -477,6 +477,13 @@ class Stream(TcpFlow):
             self.close()
             self._report_stream_lost(None)
 
+    def wait_for_retransmission(self, lost_at: Instant) -> None:
+        """Let later frames queue behind a segment that was lost at a time, and carries no frame."""
+        now = self._env.now
+        # When its heartbeat times out, the agent opens a new connection, in which nothing waits.
+        reconnects_at = now + STREAM_TIMEOUT[Channel.HEARTBEAT]
+        self.tail = max(self.tail, min(next_retransmission_time(lost_at, now), reconnects_at))
+
     def release(self) -> None:
         """Schedule buffered frames for the next TCP retransmission, if the target is reachable."""
         if not self._held or not self._is_target_reachable():
