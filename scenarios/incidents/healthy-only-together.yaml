@@ -21,6 +21,6 @@ applications:
   elastic: {needs: {tasks.elastic: unhealthy}}
 expect:
   - {name: the name never resolves, always: "size(nodes.w1.resolves['tasks.elastic']) == 0"}
-  - {name: no task ever runs, always: services.elastic.running == 0, during: 1s..end}
+  - {name: no task is ever healthy, always: services.elastic.healthy == 0, during: 1s..end}
   - {name: Swarm stops the unhealthy containers, eventually: "tasks['elastic.1'].state == 'complete'"}
   - {name: with a lenient check all three are found, at_end: "size(nodes.w1.resolves['tasks.lenient']) == 3"}

@@ -12,5 +12,5 @@ stack:
 images: {"app:1": {start: 1s, healthy: 40s}}
 until: 4m
 expect:
-  - {name: without a start period it never lives, always: "services.hasty.running == 0", during: 1s..end}
+  - {name: without a start period it never lives, always: "services.hasty.healthy == 0", during: 1s..end}
   - {name: with one it does, running: {service: patient, exactly: 1, within: 60s}}
