@@ -20,8 +20,8 @@ def list_leaderless_lines(event):
 @pytest.mark.parametrize(
     ("event", "text"),
     [
-        ("pause: m1, for: 3s", "no leader for 3.0 s (m1 is frozen): "),
-        ("pause: m1", " s (m1 is frozen): "),
+        ("pause: m1, for: 3s", "no leader for 3.0 s (m1 is paused): "),
+        ("freeze: m1", " s (m1 is frozen): "),
         ("pause: [m2, m3], for: 3s", "no leader for 3.0 s (m1 has no quorum): "),
         ("partition: [[m1]], for: 3s", "no leader for 3.0 s (m1 has no quorum): "),
         ("partition: [[m1]]", " s (m1 has no quorum): "),
