@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 import simswarm
 from simswarm.runner.fork import fork_scenario
 from simswarm.scenario.loading.load import load_locked, load_scenario, read_scenario
-from simswarm.scenario.loading.option_mask import mask_event, mask_setting
+from simswarm.scenario.loading.option_mask import mask_event, mask_known_secrets, mask_setting
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.programs.traefik.settings import extract_provider_options
@@ -283,3 +283,11 @@ def test_a_masked_event_gives_the_same_fork(text):
 )
 def test_an_event_without_a_secret_is_repeated_as_written(text):
     assert mask_event(text, SecretKey()) == text
+
+
+@pytest.mark.parametrize("flag", ["--health-cmd ", "-health-cmd="])
+def test_a_fork_hides_a_secret_of_its_scenario(flag):
+    scenario = load_scenario(build({"command": "db --password tulip-7"}))
+    event = mask_known_secrets(f"docker: service update {flag}'ping -a tulip-7' web", scenario)
+    assert "tulip" not in event
+    assert_hidden(fork_scenario(scenario, 0, [event]))

@@ -19,7 +19,7 @@ from simswarm.files.yamltext import Document
 from simswarm.scenario.grammar.forms import get_source_text
 from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.scenario.loading.write import format_flow_style
-from simswarm.scenario.model import Event
+from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.actions import Docker
 from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.text.settings import parse_setting, split_path
@@ -35,6 +35,19 @@ def mask_setting(text: str, key: SecretKey) -> str:
     path, value = parse_setting(text)
     masked = _mask_value(tuple(map(str, split_path(path))), value, SecretMask(key))
     return text if masked == value else f"{path}={format_flow_style(masked)}"
+
+
+def mask_known_secrets(text: str, scenario: Scenario) -> str:
+    """Return the YAML mapping of an event, in whose docker command a scenario's secrets are masked.
+
+    The loader can't do that, because it adds the event to the masked scenario.
+    """
+    event = Document(text, "--with").data
+    if not (isinstance(event, dict) and "docker" in event and scenario.origin.written_secrets):
+        return text
+    mask = SecretMask(scenario.origin.key, dict(scenario.origin.written_secrets))
+    masked = event | {"docker": _mask_value(("docker",), event["docker"], mask)}
+    return text if masked == event else format_flow_style(masked)[1:-1]
 
 
 def mask_event(text: str, key: SecretKey) -> str:

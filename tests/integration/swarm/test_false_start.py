@@ -38,7 +38,8 @@ def test_the_story_and_the_hint_name_the_race():
     assert QUIRK in str(run.story())
     hints = list_hints(run)
     assert {hint["code"] for hint in hints} == {"false-start"}
-    assert "`replicas: 2`" in hints[0]["message"]
+    assert "`sigterm: ignore`" in hints[0]["message"]
+    assert any("`replicas: 2`" in hint["message"] for hint in hints)
     assert "rollback_config: {order: start-first}" in hints[-1]["message"]
 
 

@@ -9,7 +9,10 @@ from simswarm.runner.verdict.hints.single_replicas import order_second_replica
 from simswarm.runner.verdict.hints.wording import Order, Statement, find_obstacle
 from simswarm.swarm.model.specs import UpdateOrder
 
-_REMEDY = "It can't happen if a program that isn't ready exits with an error on its stop signal."
+_REMEDY = (
+    "To prevent it, let a program that isn't ready exit with an error on its stop signal; "
+    "`sigterm: ignore` under `images` has that effect."
+)
 
 
 def advise_on_false_starts(failure: Failure) -> Iterator[Statement]:
@@ -29,8 +32,10 @@ def advise_on_false_starts(failure: Failure) -> Iterator[Statement]:
             risks = safety.list_replica_risks(has_room=has_room)
             if find_obstacle(risks):
                 continue
+            yield "Otherwise, more replicas only make an outage rarer."
             yield order_second_replica(name, risks)
         rollback = safety.spec.rollback
         if rollback is None or rollback.order is not UpdateOrder.START_FIRST:
             keys = "`rollback_config: {order: start-first}`"
-            yield Order(f"To keep another replica up, set {keys} under `deploy` of ", name, ".")
+            before = f"So that the rollback stops no further task, set {keys} under `deploy` of "
+            yield Order(before, name, ".")
