@@ -26,6 +26,8 @@ from simswarm.cli.app import run
 RELEASES = Path(__file__).parent / "data/releases"
 SCENARIOS = ("global", "pause", "rollback", "refused")
 """The inputs that become bundles, unless the release refuses them."""
+COUNTEREXAMPLES = ("counterexample.yaml", "swarm-counterexample.yaml")
+"""The findings of a hunt in Raft alone, and of one in a whole swarm."""
 
 
 def call(line):
@@ -103,7 +105,8 @@ def observe_files():
     facts = {path.name: observe_bundle(path.name) for path in sorted(Path().glob("*.swrun"))}
     facts["sweep"] = read_plot("sweep")
     facts["session.yaml"] = call("run session.yaml")[0]
-    facts["counterexample.yaml"] = call("run counterexample.yaml")[0]
+    for name in COUNTEREXAMPLES:
+        facts[name] = call(f"run {name}")[0]
     return facts
 
 
@@ -118,6 +121,8 @@ def save_files():
     call("sweep sweep.yaml --jobs 1 --out sweep")
     call("hunt --mutant R02 --jobs 1 --out hunt")
     next(Path("hunt").rglob("*.yaml")).rename("counterexample.yaml")
+    call("hunt hunted.yaml --jobs 1 --out swarm-hunt")
+    next(Path("swarm-hunt").rglob("*.yaml")).rename("swarm-counterexample.yaml")
     play = [sys.executable, "-m", "simswarm", "play", "--terminal"]
     subprocess.run(play, input=Path("session.txt").read_bytes(), capture_output=True, check=True)
     return verdicts
@@ -135,7 +140,7 @@ def main():
         shutil.copytree(
             "sweep", target / "sweep", ignore=shutil.ignore_patterns("journal.lock", "failures")
         )
-        for name in (*facts["run"], "session.yaml", "counterexample.yaml"):
+        for name in (*facts["run"], "session.yaml", *COUNTEREXAMPLES):
             shutil.copy(name, target)
     (target / "facts.json").write_text(json.dumps(facts) + "\n")
     print(f"ADDED    {target}; commit it before you tag the release")

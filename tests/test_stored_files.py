@@ -14,6 +14,7 @@ import simswarm
 from simswarm.runner.results import bundle
 from simswarm.scenario.loading.load import check, load_locked
 from simswarm.scenario.loading.upgrades import upgrade_lock
+from simswarm.swarm.base.model_version import MODEL_VERSION
 from tests.paths import ROOT
 from tests.stored_files import (
     RELEASES,
@@ -147,3 +148,24 @@ def test_a_file_of_a_newer_release_is_refused_with_its_version(facts, part, old,
 def test_the_bundle_of_a_built_in_scenario_has_no_path_of_the_installation(tmp_path):
     with zipfile.ZipFile(simswarm.run("leader-crash").save(tmp_path / "a.swrun")) as archive:
         assert not any(str(ROOT).encode() in archive.read(name) for name in archive.namelist())
+
+
+@every_release
+@pytest.mark.parametrize("above", ["---\n", "# Keep this as a test.\n\n"])
+def test_no_comment_changes_the_run_of_a_counterexample(facts, above):
+    stored = Path("swarm-counterexample.yaml")
+    Path("edited.yaml").write_text(above + stored.read_text())
+    first, second = simswarm.run(stored), simswarm.run("edited.yaml")
+    assert first.verdict == second.verdict == "fail"
+    assert first.digest == second.digest
+
+
+def test_a_new_counterexample_states_its_version_in_a_key(tmp_path, monkeypatch):
+    monkeypatch.chdir(shutil.copytree(RELEASES / "inputs", tmp_path / "inputs"))
+    for command in ("hunt hunted.yaml --shrink-for 1s", "hunt --mutant R02"):
+        path = Path(json.loads(call(f"{command} --jobs 1 --format json")[1])["file"])
+        text = path.read_text()
+        assert f"\nx-model-version: {MODEL_VERSION}\n" in text
+        digest = simswarm.run(path).digest
+        path.write_text("# Found by simswarm 0.3.0 at seed 1\n" + re.sub("(?m)^#.*\n", "", text))
+        assert simswarm.run(path).digest == digest

@@ -31,10 +31,12 @@ HEADER_START = "Found by simswarm"
 @contextmanager
 def track_shrinking_progress(path: Path) -> Iterator[OnText]:
     """Yield a callback that saves the smallest counterexample so far and shows the progress."""
+    from simswarm.scenario.recorded_digest import add_model_version
 
     def save(text: str, runs: int) -> None:
         with OptionalOutput("the counterexample"):
-            write_file(path, f"# {HEADER_START}; shrinking has not finished.\n{text}")
+            header = f"# {HEADER_START}; shrinking has not finished.\n"
+            write_file(path, header + add_model_version(text))
         entries = text.count("\n- ") + text.count("\n  - ")
         remaining = plural(entries, "list entry", "list entries")
         report(f"shrinking: {remaining} (faults, events, …) left after {plural(runs, 'run')}")

@@ -26,6 +26,7 @@ from simswarm.hunt.raft.run import OracleSet, Outcome, play
 from simswarm.hunt.raft.simplifications import build_plan_shrinker
 from simswarm.hunt.raft.states import PROBES
 from simswarm.hunt.shrinker import Limit
+from simswarm.scenario.recorded_digest import add_model_version
 from simswarm.swarm.base.errors import SimswarmError
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.model.strategies import SPREAD, Strategy
@@ -199,7 +200,7 @@ def _build_counterexample(
 ) -> Counterexample:
     return Counterexample(
         plan.seed if seed is None else seed,
-        write(_copy_finding_with_plan(finding, plan, outcome)),
+        add_model_version(write(_copy_finding_with_plan(finding, plan, outcome))),
         outcome.invariant,
         outcome.message,
         outcome.at_ns,

@@ -1,8 +1,8 @@
 """Explains why a task was placed on its node, or is pending, at any time of a run.
 
-The run is repeated twice: up to the given time for the task's state, and up to just before the task
-was assigned, where the scheduler repeats its decision (`manager/scheduler/explain.py`). For a
-pending task the decision is repeated at the given time.
+The task's state comes from the run's trace. The run is repeated only up to just before the task was
+assigned, where the scheduler repeats its decision (`manager/scheduler/explain.py`). For a pending
+task the decision is repeated at the given time.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from simswarm.report.facts.history import RunHistory
 from simswarm.report.task_path import TaskPath, TaskPaths
 from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
@@ -55,30 +56,31 @@ class Explanation:
     """The slot's other tasks that haven't ended, such as a task that a rollback has kept."""
 
 
-def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
-    """Replay a scenario to the given time, and explain a task's state and placement.
+def explain_task(
+    scenario: Scenario, stored: Iterable[TraceRecord], name: str, at: Instant
+) -> Explanation:
+    """Explain a task's state at a time, and replay the scenario up to the task's placement.
 
     Args:
         scenario: The run's own scenario, with its seed.
+        stored: The run's trace.
         name: `SERVICE.SLOT`, `SERVICE.NODE` for global services, or the beginning of an id.
         at: The time to explain, in nanoseconds since time 0.
 
     Raises:
         ScenarioError: The task doesn't exist at that time.
     """
-    runner = replay_until(scenario, at)
-    trace = runner.world.trace
-    paths = TaskPaths(record for record in trace if record.t_ns <= at)
+    trace = [record for record in stored if record.t_ns <= at]
+    paths = TaskPaths(trace)
     path = paths.find(name)
-    records = _list_task_records((record for record in trace if record.t_ns <= at), path)
+    records = _list_task_records(trace, path)
     changes = [record for record in records if isinstance(record, TaskStateChanged)]
     last = changes[-1]
     placed = next((change for change in changes if change.to == "assigned"), None)
     decided = at if placed is None else placed.t_ns - 1
     decision = None
     if placed is not None or last.to == "pending":
-        at_decision = runner if placed is None else replay_until(scenario, decided)
-        decision = _compute_scheduling_decision(at_decision, path.id)
+        decision = _compute_scheduling_decision(replay_until(scenario, decided), path.id)
     if placed is None and decision is not None:
         # The repeated decision may find a node that the scheduler has never chosen.
         candidates = tuple(node._replace(chosen=False) for node in decision.candidates)
@@ -92,7 +94,6 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
     waits = last.to == "preparing" and awaits and awaits[-1]
     latest = [record for record in records if not isinstance(record, TaskAwaitsVolumes)][-1]
     node = last.assigned or ""
-    containers = runner.state.truth.containers
     return Explanation(
         name=name,
         id=path.id,
@@ -106,7 +107,7 @@ def explain_task(scenario: Scenario, name: str, at: Instant) -> Explanation:
         decided=at if placed is None else placed.t_ns,
         decision=decision,
         path=path,
-        is_container_gone=last.to == "running" and (node, path.id) not in containers,
+        is_container_gone=last.to == "running" and path.id not in RunHistory(trace).running,
         others=tuple(
             other
             for other in paths.paths.values()

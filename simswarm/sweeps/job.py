@@ -44,6 +44,7 @@ from simswarm.sweeps.functions import call_measure
 from simswarm.sweeps.notes import (
     describe_run,
     find_begin_failure,
+    find_note_captions,
     find_note_subjects,
     list_checks_not_passed,
 )
@@ -141,6 +142,7 @@ def run_job(job: Job) -> list[Row]:
             row["assumed"] = [list(astuple(assumption)) for assumption in run.assumptions]
             if notes := describe_run(run):
                 row["notes"] = notes
+                row["note_captions"] = find_note_captions(run)
                 row["note_subjects"] = find_note_subjects(run)
             for name in job.measures:
                 if name in functions:

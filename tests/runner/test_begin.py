@@ -8,7 +8,6 @@ import simswarm
 from simswarm.check.invariant import Invariant
 from simswarm.report.facts.history import RunHistory
 from simswarm.report.plots.timeline import build_event_labels
-from simswarm.runner.explain import explain_task
 from simswarm.runner.fork import fork_scenario
 from simswarm.runner.interactive import NotConverged
 from simswarm.runner.results.bundle import Bundle, find_first_difference
@@ -19,6 +18,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.serve.session import Session
 from simswarm.swarm.base.errors import FailedPrecondition, ScenarioError
 from simswarm.swarm.base.time import SECOND
+from tests.explained import explain_task
 
 NOWHERE = "deploy: {placement: {constraints: [node.labels.ssd == true]}}"
 

@@ -7,8 +7,8 @@ import pytest
 
 import simswarm
 from simswarm.cli.app import run
-from simswarm.runner.explain import explain_task
 from simswarm.scenario.loading.load import load_scenario
+from tests.explained import explain_task
 from tests.paths import ROOT
 
 FIDELITY = ROOT / "scenarios" / "fidelity"

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import csv
 import json
+import re
+from contextlib import suppress
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -47,7 +50,7 @@ def count_runs(folder):
 
 def test_an_extended_sweep_equals_one_that_ran_at_once(sweep):
     sweep("steps", 1, [1, 3])
-    assert "1 finished run is kept" in sweep("steps", 2, [2, 1])[2]
+    assert "2 finished runs are kept" in sweep("steps", 2, [2, 1])[2]
     assert count_runs("steps") == 5  # The run with three workers is kept.
     _, output, errors = sweep("steps", 2, [3, 2, 1])
     assert "5 finished runs are kept" in errors
@@ -59,6 +62,88 @@ def test_an_extended_sweep_equals_one_that_ran_at_once(sweep):
     [failure] = Path("steps/failures").glob("*.swrun")
     assert failure.name == "cell2-seed1.swrun"
     assert Bundle(failure).load_scenario().cluster.workers == 1
+
+
+def extend(seeds, workers):
+    run(["sweep", "shop.yaml", "-j1", "--out", "steps", "--seeds", seeds, "--grid", workers])
+
+
+def list_saved_failures():
+    """Return the seed and the workers of each bundle, and check that its name has its cell."""
+    with Path("steps/runs.csv").open() as file:
+        workers = {row["cell"]: int(row["cluster.workers"]) for row in csv.DictReader(file)}
+    found = set()
+    for path in Path("steps/failures").iterdir():
+        cell, seed = re.findall(r"\d+", path.stem)
+        assert Bundle(path).load_scenario().cluster.workers == workers[cell]
+        found.add((int(seed), workers[cell]))
+    return found
+
+
+STEPS = [("1..2", "0,2"), ("3..3", "1,2"), ("1..3", "10"), ("3..3", "0"), ("1..2", "1")]
+
+
+@pytest.mark.parametrize("order", [(0, 1, 2, 3, 4), (4, 3, 2, 1, 0), (2, 1, 4, 0, 3)])
+def test_only_further_seeds_and_values_need_to_be_named_in_any_order(sweep, order):
+    sweep("once", 3, [0, 1, 2, 10])
+    saved = set()
+    for seeds, workers in (STEPS[step] for step in order):
+        extend(seeds, f"cluster.workers={workers}")
+        now = list_saved_failures() if Path("steps/failures").exists() else set()
+        assert now >= saved
+        saved = now
+    assert count_runs("steps") == 12
+    for name in ("runs.csv", "summary.csv"):
+        assert Path("steps", name).read_text() == Path("once", name).read_text()
+
+
+def test_the_advice_and_the_exit_code_cover_the_earlier_runs(sweep):
+    sweep("out", 1, [1])
+    code, output, _ = sweep("out", 1, [2])
+    assert code == 1
+    assert output.splitlines()[-1] == "every run passes with cluster.workers=2"
+
+
+def test_the_paths_of_a_grid_may_change_their_order(sweep):
+    workers, times = ("--grid", "cluster.workers=1,2"), ("--grid", "events.loss.at=1s,2s")
+    sweep("steps", 1, [1], *workers, *times)
+    assert "4 finished runs are kept" in sweep("steps", 1, [1], *times, *workers)[2]
+    sweep("once", 1, [1], *times, *workers)
+    assert Path("steps/runs.csv").read_text() == Path("once/runs.csv").read_text()
+    assert len(list(Path("steps/failures").iterdir())) == 2
+    assert list_saved_failures() == {(1, 1)}
+
+
+@pytest.mark.parametrize("renames", range(4))
+def test_no_bundle_is_lost_if_the_renumbering_is_killed(sweep, monkeypatch, renames):
+    sweep("steps", 1, [0, 1])
+    before = list_saved_failures()
+    left = iter(range(renames))
+
+    def rename(source, target):
+        if next(left, None) is None:
+            raise SystemExit(137)
+        source.rename(target)
+
+    with monkeypatch.context() as patch, suppress(SystemExit):
+        patch.setattr(Path, "replace", rename)
+        extend("1", "cluster.workers=1,0")
+    extend("1", "cluster.workers=2")
+    assert list_saved_failures() == before == {(1, 0), (1, 1)}
+
+
+def test_another_strategy_is_refused_also_for_other_values(sweep):
+    Path("mine.py").write_text("def pick(task, nodes):\n    return nodes[0]\n")
+    sweep("out", 1, [2], "--strategy", "mine.py:pick")
+    Path("mine.py").write_text("def pick(task, nodes):\n    return nodes[-1]\n")
+    assert "contains runs of another" in sweep("out", 1, [3], "--strategy", "mine.py:pick")[2]
+
+
+def test_a_figure_counts_its_undecided_runs(sweep):
+    # The run ends before the deadline of the later crash.
+    sweep("out", 2, [1], "--set", "until=60s", "--grid", "events.loss.at=1s,59s")
+    assert run(["plot", "out", "--out", "figure.svg"]) == 0
+    assert "2 of 4 runs undecided" in Path("figure.svg").read_text()
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,9 @@ FIRST_FAILURES = ["cell0-seed1.swrun", "cell1-seed1.swrun"]
 def sweep_and_list_bundles(folder: Path, seeds: list[int]) -> dict[str, int]:
     """Run or resume the sweep, and return the modification time of each bundle, by name."""
     with ThreadPoolExecutor(1) as pool:
-        Sweep(plan(load_scenario(FAILING), seeds), folder).run(pool, 1)
+        sweep = Sweep(plan(load_scenario(FAILING), seeds), folder)
+        sweep.run(pool, 1)
+        sweep.save_first_failures()
     return {path.name: path.stat().st_mtime_ns for path in (folder / "failures").iterdir()}
 
 

@@ -7,8 +7,8 @@ import pytest
 import simswarm
 from simswarm.cli.explain import _print_explanation
 from simswarm.report.story.story import Story
-from simswarm.runner.explain import explain_task
 from simswarm.swarm.base.time import SECOND
+from tests.explained import explain_task
 
 pytestmark = pytest.mark.slow
 

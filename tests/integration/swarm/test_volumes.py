@@ -10,9 +10,9 @@ import pytest
 import simswarm
 from simswarm.report.story.story import Story
 from simswarm.runner.cluster import Cluster, CommandFailed
-from simswarm.runner.explain import explain_task
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.time import SECOND
+from tests.explained import explain_task
 
 SERVICE = "service create --name web --mount type=cluster,source=data,target=/data nginx"
 

@@ -7,8 +7,8 @@ import pytest
 import simswarm
 from simswarm.report.viewer import RunDataBuilder
 from simswarm.report.viewer.tracks import Tracks
-from simswarm.runner.explain import explain_task
 from simswarm.swarm.base.time import SECOND
+from tests.explained import explain_task
 from tests.records import make_record
 from tests.report.viewer.track_states import states
 

@@ -4,8 +4,8 @@ import pytest
 
 import simswarm
 from simswarm.report.task_path import format_task_path
-from simswarm.runner.explain import explain_task
 from simswarm.swarm.base.time import SECOND
+from tests.explained import explain_task
 
 SCENARIO = """\
 simswarm: 1

@@ -268,6 +268,8 @@ def test_container_that_ends_while_starting_fails_with_its_code():
 def test_container_that_exits_with_0_while_starting_completes():
     shop = Shop().until(StartContainer)
     shop.answer(Failed("task: non-zero exit (0)", exit_code=0))
+    assert shop.status.state == S.RUNNING
+    shop.wait()
     assert states(shop)[-2:] == [S.RUNNING, S.COMPLETE]
 
 
