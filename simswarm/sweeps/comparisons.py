@@ -6,6 +6,7 @@ every known one.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from math import inf, isfinite
 from typing import TYPE_CHECKING
@@ -15,7 +16,7 @@ from simswarm.report.plots.grid import Square, plot_grid
 from simswarm.report.plots.sample import format_number
 from simswarm.report.plots.tradeoff import Point, plot_tradeoff
 from simswarm.runner.results.journal import Row
-from simswarm.swarm.base.words import join_names
+from simswarm.swarm.base.words import join_names, plural
 from simswarm.sweeps.axes import Axis
 from simswarm.sweeps.labels import list_values, name_settings
 from simswarm.sweeps.sweep import sample
@@ -35,14 +36,27 @@ def describe_passing_values(rows: Sequence[Row], paths: Sequence[str]) -> str | 
     varied = [path for path in paths if len(list_values(rows, path)) > 1]
     if not varied or len(others) in (0, len(rows)):
         return None
-    answers = []
+    answers, gaps = [], []
     for path in varied:
         unsafe = set(list_values(others, path))
-        if safe := [value for value in list_values(rows, path) if value not in unsafe]:
+        passing = [value for value in list_values(rows, path) if value not in unsafe]
+        # A sweep that was extended may have spared a value the runs in which the others fail.
+        counts = Counter(str(row[path]) for row in rows)
+        needed = len({(row["seed"], *(row[key] for key in varied if key != path)) for row in rows})
+        if safe := [value for value in passing if counts[value] >= needed]:
             answers.append(f"{path}={join_names(safe, 'or')}")
-    if not answers:
-        return "no single value is enough for every run to pass"
-    return f"every run passes with {'; also with '.join(answers)}"
+        if untested := [value for value in passing if value not in safe]:
+            gaps.append(f"{path}={join_names(untested, 'or')}")
+    parts = [f"every run passes with {'; also with '.join(answers)}"] if answers else []
+    if gaps:
+        parts.append(f"no failure, but not every seed and setting was run, with {join_names(gaps)}")
+    return "; ".join(parts) or "no single value is enough for every run to pass"
+
+
+def describe_undecided_runs(rows: Sequence[Row]) -> list[str]:
+    """Return the note by which a figure counts its undecided runs, if it has any."""
+    undecided = sum(row["verdict"] == "undecided" for row in rows)
+    return [f"{undecided} of {plural(len(rows), 'run')} undecided"] if undecided else []
 
 
 def draw_grid(
@@ -78,6 +92,7 @@ def draw_grid(
             notes.append("*: a run didn't pass")
         if any("?" in square.text for square in squares.values()):
             notes.append("?: a run has no value")
+    notes += describe_undecided_runs([row for rows in cells.values() for row in rows])
     names = name_settings(grid)
     first_runs = [rows[0] for rows in cells.values()]
     others = [

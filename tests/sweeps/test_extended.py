@@ -144,6 +144,16 @@ def test_a_figure_counts_its_undecided_runs(sweep):
     sweep("out", 2, [1], "--set", "until=60s", "--grid", "events.loss.at=1s,59s")
     assert run(["plot", "out", "--out", "figure.svg"]) == 0
     assert "2 of 4 runs undecided" in Path("figure.svg").read_text()
+    sweep("out", 2, [2], "--set", "until=60s", "--grid", "events.loss.at=1s,59s")
+    assert run(["plot", "out", "--kind", "grid", "--out", "grid.svg"]) == 0
+    assert "of 8 runs undecided" in Path("grid.svg").read_text()
+
+
+def test_a_value_that_lacks_seeds_is_not_recommended(sweep):
+    sweep("out", 2, [1])
+    assert sweep("out", 1, [2])[1].splitlines()[-1] == (
+        "no failure, but not every seed and setting was run, with cluster.workers=2"
+    )
 
 
 @pytest.mark.parametrize(

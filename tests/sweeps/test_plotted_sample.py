@@ -41,7 +41,7 @@ def test_the_mean_of_phases_is_drawn_above_each_run():
     outlines = [patch.get_data().values for patch in axes.patches if patch.get_gid() == "outline"]
     assert [list(ends) for ends in outlines] == [pytest.approx([24]), [12, 40, 20]]
     assert [text.get_text() for text in axes.texts] == ["mean > 24 s"]
-    assert axes.get_yticklabels()[0].get_text() == "workers=2\n3 runs, 1 never converged (▶)"
+    assert axes.get_yticklabels()[0].get_text() == "workers=2\n3 runs, 1 unfinished (▶)"
     assert [list(line.get_xdata()) for line in axes.lines] == [[20]]
 
 

@@ -218,4 +218,4 @@ def _draw_bars(
 
 def _format_label(bar: Bar) -> str:
     label = f"{fill(bar.label, 34)}\n{plural(len(bar.runs), 'run')}"
-    return f"{label}, {len(bar.sample.waited)} never converged (▶)" if bar.sample.waited else label
+    return f"{label}, {len(bar.sample.waited)} unfinished (▶)" if bar.sample.waited else label
