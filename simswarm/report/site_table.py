@@ -10,7 +10,7 @@ Its input is the key `turns` of a result.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from simswarm.swarm.base.words import plural
 
@@ -25,17 +25,44 @@ _GAP = 2
 _MARKS = {"fail": "!", "undecided": "?"}
 
 
+class SiteCell(NamedTuple):
+    """The loss of a site in one outage."""
+
+    text: str
+    verdict: str | None
+    at: float
+    """The moment that shows the loss, or else the start of the outage, in seconds."""
+
+
+class SiteTable(NamedTuple):
+    """The texts of the table, for the terminal and for the viewer."""
+
+    headings: list[str]
+    rows: list[tuple[str, list[SiteCell]]]
+    legend: list[str]
+
+
+def build_site_table(turns: Sequence[_Turn], shown: Sequence[_Turn]) -> SiteTable:
+    """Return the table with a column for each of the outages that are `shown`."""
+    are_crashes = all(turn["action"] == "crash" and turn["nodes"] for turn in turns)
+    corner = "seconds lost without" if are_crashes else "seconds lost after"
+    return SiteTable(
+        [corner, *(_name_outage(turn, are_crashes=are_crashes) for turn in shown)],
+        [
+            (name, [_build_cell(turn, turn[kind].get(name)) for turn in shown])
+            for kind in ("flows", "services")
+            for name in dict.fromkeys(name for turn in turns for name in turn[kind])
+        ],
+        list(_explain_marks([loss for turn in shown for loss in _list_losses(turn)])),
+    )
+
+
 def format_site_table(turns: Sequence[_Turn], width: int, *, is_complete: bool) -> Iterator[str]:
     """Yield the lines of the table and its legend. Columns beyond `width` begin a new block."""
     shown = turns if is_complete else _select_worst(turns)
-    are_crashes = all(turn["action"] == "crash" and turn["nodes"] for turn in turns)
-    heading = "seconds lost without" if are_crashes else "seconds lost after"
-    rows = [[heading, *(_name_outage(turn, are_crashes=are_crashes) for turn in shown)]]
-    for kind in ("flows", "services"):
-        names = dict.fromkeys(name for turn in turns for name in turn[kind])
-        rows += ([name, *(_format_loss(turn[kind].get(name)) for turn in shown)] for name in names)
-    yield from _align(rows, width)
-    notes = list(_explain_marks([loss for turn in shown for loss in _list_losses(turn)]))
+    headings, rows, notes = build_site_table(turns, shown)
+    texts = ([name, *(cell.text for cell in cells)] for name, cells in rows)
+    yield from _align([headings, *texts], width)
     if omitted := len(turns) - len(shown):
         notes.append(f"-v shows {plural(omitted, 'milder outage')}")
     if notes:
@@ -64,9 +91,13 @@ def _name_outage(turn: _Turn, *, are_crashes: bool) -> str:
     return nodes if are_crashes else f"{turn['event'] or turn['action']} {nodes}".rstrip()
 
 
-def _format_loss(loss: _Loss | None) -> str:
+def _build_cell(turn: _Turn, loss: _Loss | None) -> SiteCell:
     if loss is None:
-        return ""
+        return SiteCell("", None, turn["at"])
+    return SiteCell(_format_loss(loss), loss["verdict"], loss.get("failed_at") or turn["at"])
+
+
+def _format_loss(loss: _Loss) -> str:
     mark = _MARKS.get(loss["verdict"], "")
     parts = [f"{_format_seconds(loss['lost'])}{mark}"] if loss["lost"] or mark else []
     if loss["accepted"]:

@@ -144,8 +144,9 @@ def test_a_figure_counts_its_undecided_runs(sweep):
     sweep("out", 2, [1], "--set", "until=60s", "--grid", "events.loss.at=1s,59s")
     assert run(["plot", "out", "--out", "figure.svg"]) == 0
     assert "2 of 4 runs undecided" in Path("figure.svg").read_text()
-    sweep("out", 2, [2], "--set", "until=60s", "--grid", "events.loss.at=1s,59s")
-    assert run(["plot", "out", "--kind", "grid", "--out", "grid.svg"]) == 0
+    grid = ("--grid", "events.loss.at=1s,59s", "--grid", "cluster.workers=1,2")
+    sweep("grid", 2, [1], "--set", "until=60s", *grid)
+    assert run(["plot", "grid", "--kind", "grid", "--out", "grid.svg"]) == 0
     assert "of 8 runs undecided" in Path("grid.svg").read_text()
 
 

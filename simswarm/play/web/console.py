@@ -38,6 +38,7 @@ class LineQueue:
         self._unfinished: list[str] = []
         """The lines of a command whose quote, loop or here-document is still open."""
         self._worker: asyncio.Task[None] | None = None
+        self.has_run_commands = False
 
     @property
     def label(self) -> str:
@@ -95,6 +96,7 @@ class LineQueue:
             await asyncio.sleep(0)  # A long paste must not delay other requests.
 
     async def _run_command(self, command: str) -> None:
+        self.has_run_commands = True
         generation = self._playground.generation
         status = await self.prompt.execute(command)
         if status:
@@ -110,6 +112,8 @@ class Console:
         """Create a tab whose prompt starts on the node `name`."""
         self.name = name
         self.is_interactive = True
+        self.page = ""
+        """The browser tab that has sent the latest command, and gets its downloads."""
         self.transcript = Transcript(outbox)
         self._playground = playground
         self._outbox = outbox
@@ -117,6 +121,11 @@ class Console:
         self.keyboard = LineQueue(playground, Prompt(playground, self, name), self.transcript)
         self.buttons = LineQueue(playground, Prompt(playground, self, name), self.transcript)
         """A second prompt, so that buttons work during `watch` or in a container's shell."""
+
+    @property
+    def has_run_commands(self) -> bool:
+        """True once a command has run here, even if the transcript has been erased since."""
+        return self.keyboard.has_run_commands or self.buttons.has_run_commands
 
     def submit(self, text: str) -> None:
         """Queue typed or pasted lines, and add them to the history."""
@@ -147,7 +156,7 @@ class Console:
         if not candidates:
             return CompletedInput(text, candidates)
         word = commonprefix(candidates)
-        if len(candidates) == 1 and not word.endswith("/"):
+        if len(candidates) == 1 and not word.endswith(("/", "=")):
             word += " "
         return CompletedInput(text[:start] + word, candidates)
 
@@ -181,11 +190,11 @@ class Console:
 
     def save_file(self, name: str, text: str) -> None:
         """Make the page download a file."""
-        self._outbox.effects.append(Download(self._outbox.take_number(), name, text))
+        self._outbox.effects.append(Download(self._outbox.take_number(), self.page, name, text))
 
     def open_editor(self, path: str) -> None:
         """Make the page open a file in its Files tab."""
-        self._outbox.effects.append(OpenEditor(self._outbox.take_number(), path))
+        self._outbox.effects.append(OpenEditor(self._outbox.take_number(), self.page, path))
 
     def go_to_step(self, number: int) -> None:
         """Refuse, because the page has a button that asks for confirmation."""

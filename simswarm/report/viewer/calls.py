@@ -27,7 +27,7 @@ from simswarm.scenario.programs.inference import (
     runs_applications,
 )
 from simswarm.scenario.programs.services import Services
-from simswarm.swarm.base.time import SECOND
+from simswarm.swarm.base.time import SECOND, Instant
 from simswarm.swarm.base.trace.containers import ContainerRecord
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.traffic import FlowStateChanged, RequestFailed
@@ -61,20 +61,28 @@ class FailingEdge(NamedTuple):
     cause: str
 
 
+class _FailedRequest(NamedTuple):
+    """The times in milliseconds at which a request was sent and has failed, and the place."""
+
+    sent: int
+    failed: int
+    edge: FailingEdge
+
+
 Slot: TypeAlias = Box | tuple[int, int]
 """A position in a column of the graph layout, taken by a box or by an edge that crosses the column.
 """
 
 
 def build_call_graph(
-    scenario: Scenario, records: Iterable[TraceRecord]
+    scenario: Scenario, records: Sequence[TraceRecord], moments: Iterable[Instant] = ()
 ) -> dict[str, object] | None:
     """Return the data from which the page draws the call graph, or None if there are no calls.
 
     A place is a column and a row; rows are centred on 0. Edges refer to boxes by index, and list
     the places that they pass through. `breaks` has a track for each broken edge of each outage.
     """
-    tracks = _find_failing_edges(scenario, records)
+    tracks = _find_failing_edges(scenario, records, moments)
     known: dict[tuple[Box, Box], Edge] = {}
     failures = [failure for track in tracks for _, failure in track if failure]
     observed = [Edge(failure.caller, failure.callee) for failure in failures]
@@ -152,9 +160,10 @@ def _infer_call_edges(scenario: Scenario) -> Iterator[Edge]:
 
 
 def _find_failing_edges(
-    scenario: Scenario, records: Iterable[TraceRecord]
+    scenario: Scenario, records: Iterable[TraceRecord], moments: Iterable[Instant]
 ) -> list[Track[FailingEdge]]:
     """Return the failure history of each edge at which requests failed in an outage."""
+    requests: list[_FailedRequest] = []
     tracks: list[Track[FailingEdge]] = []
     broken: defaultdict[str, dict[tuple[Box, Box], Track[FailingEdge]]] = defaultdict(dict)
     failures: defaultdict[tuple[str, Box, Box], list[tuple[int, str]]] = defaultdict(list)
@@ -185,7 +194,10 @@ def _find_failing_edges(
         elif isinstance(record, RequestFailed):
             sent = to_milliseconds(record.t_ns - round(record.duration * SECOND))
             cause = describe_cause(record, history) or record.error or ""
-            failures[_get_flow_and_edge(record)].append((sent, cause))
+            flow, caller, callee = _get_flow_and_edge(record)
+            failures[flow, caller, callee].append((sent, cause))
+            edge = FailingEdge(caller, callee, flow, cause)
+            requests.append(_FailedRequest(sent, to_milliseconds(record.t_ns), edge))
         if (change := dater.on_record(record)) is None:
             continue
         state = change.record
@@ -199,7 +211,26 @@ def _find_failing_edges(
             end_outage(flow, since)
     for flow in list(broken):
         end_outage(flow, None)
+    for moment in sorted(set(map(to_milliseconds, moments))):
+        tracks += _mark_open_requests(requests, tracks, moment)
     return tracks
+
+
+def _mark_open_requests(
+    requests: Iterable[_FailedRequest], tracks: Iterable[Track[FailingEdge]], now: int
+) -> list[Track[FailingEdge]]:
+    """Return a track for each flow that has a failing request at a time, but no mark yet.
+
+    Failures that alternate with successes, or end in a late timeout, lie between the outages.
+    """
+    states = (next((edge for t, edge in reversed(track) if t <= now), None) for track in tracks)
+    marked = {edge.flow for edge in states if edge is not None}
+    unmarked = {
+        edge.flow: edge
+        for sent, failed, edge in requests
+        if sent <= now <= failed and edge.flow not in marked
+    }
+    return [[(now, edge), (now + 1, None)] for edge in unmarked.values()]
 
 
 def _get_flow_and_edge(record: RequestFailed | FlowStateChanged) -> tuple[str, Box, Box]:

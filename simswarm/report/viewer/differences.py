@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from simswarm.report.story.story import Story
 from simswarm.report.viewer.recording import Recording
-from simswarm.swarm.base.time import MILLISECOND, Instant
+from simswarm.swarm.base.time import MILLISECOND, SECOND, Instant
 from simswarm.swarm.base.trace.containers import ContainerChanged
 
 TOLERANCE = 100 * MILLISECOND
@@ -22,7 +22,7 @@ class Difference(NamedTuple):
 
 
 def find_visible_difference(a: Recording, b: Recording) -> Difference | None:
-    """Return the first line of a story, or start of a container, that the other run lacks."""
+    """Return the first line of a story, start of a container, verdict or end that one run lacks."""
     times: dict[str, tuple[list[Instant], list[Instant]]] = {}
     for side, run in enumerate((a, b)):
         for t, text in _list_happenings(run):
@@ -42,3 +42,11 @@ def _list_happenings(run: Recording) -> Iterator[tuple[Instant, str]]:
     for record in run.records:
         if isinstance(record, ContainerChanged) and record.action == "start":
             yield max(record.t_ns, 0), f"a task of {record.service} starts on {record.node}"
+    for check in run.checks:
+        if check.verdict != "pass" and check.name:
+            at = run.end if check.at is None else min(round(check.at * SECOND), run.end)
+            yield (
+                max(at, 0),
+                f"{check.name} {'fails' if check.verdict == 'fail' else 'is undecided'}",
+            )
+    yield run.end, f"the run ends with {str(run.result.get('verdict')).upper()}"

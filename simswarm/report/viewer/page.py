@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from html import escape
 from pathlib import Path
+from urllib.parse import quote
 
 from simswarm.files.userfiles import refuse_overwriting_inputs, write_file
 from simswarm.printable import printable
@@ -28,6 +29,7 @@ _SCRIPTS = (
     "run_view.js",
     "call_graph.js",
     "timeline.js",
+    "site_table.js",
     "swarm_page.js",
     "raft_page.js",
     "main.js",
@@ -40,13 +42,17 @@ _SYMBOLS = """\
 
 @dataclass(frozen=True)
 class Check:
-    """The verdict on an expectation or invariant, and its time in seconds."""
+    """The verdict on an expectation, an invariant or a premise."""
 
     verdict: str
     text: str
     at: float | None = None
+    """The moment that shows the verdict, in seconds."""
     phases: str | None = None
     """The line that divides the measured time into phases."""
+    flow: str | None = None
+    """The flow whose requests fail at that moment."""
+    name: str = ""
 
 
 @dataclass(frozen=True)
@@ -68,6 +74,9 @@ class Heading:
     look_for: str = ""
     checks: Sequence[Check] = ()
     notes: Sequence[str] = ()
+    """Further facts, which are listed with the checks."""
+    warnings: Sequence[str] = ()
+    """The notes that qualify the verdict, which are shown without a click."""
     code: str = ""
     """A Python test that reproduces the run, for runs that no command can reproduce."""
     assumptions: Sequence[str] = ()
@@ -207,10 +216,9 @@ def _read_asset(name: str) -> str:
 
 def _render_heading(heading: Heading) -> str:
     """Render a heading as HTML. The class `answer` marks the parts hidden in prediction mode."""
-    kind = ' class="answer"' if heading.question else ""  # A title may answer the question.
-    title = f"<span{kind}>{escape_html(heading.title)}</span>"
+    title = f'<span class="answer">{escape_html(heading.title)}</span>'
     parts = [f"<h1>{escape_html(heading.name)} {title}</h1>"]
-    verdict = f"{_render_badge(heading.verdict)} {escape_html(heading.summary)}"
+    verdict = f"{_render_badge(heading.verdict)} {_render_prose(heading.summary)}"
     details = [*map(_render_check, heading.checks), *map(escape_html, heading.notes)]
     if heading.assumptions:
         verdict += (
@@ -229,8 +237,9 @@ def _render_heading(heading: Heading) -> str:
         parts.append(f'<p class="verdict answer">{verdict}</p>')
     facts = (
         *(("Hint", "hint answer", _render_prose(hint)) for hint in heading.hints),
+        *(("Note", "answer", _render_prose(warning)) for warning in heading.warnings),
         ("Repeat", "command", escape_html(heading.command)),
-        ("Not modelled", "limits", _render_prose("; ".join(heading.not_modelled))),
+        ("Not modelled", "limits answer", _render_prose("; ".join(heading.not_modelled))),
         ("Question", "question", _render_prose(heading.question)),
         ("Explanation", "answer", _render_prose(heading.look_for)),
     )
@@ -248,9 +257,12 @@ def _render_heading(heading: Heading) -> str:
 
 
 def _render_check(check: Check) -> str:
-    link = "" if check.at is None else f' <a href="#t={check.at:.9f}">at {check.at:.1f} s</a>'
+    link = ""
+    if check.at is not None:
+        flow = f"&amp;flow={quote(check.flow, errors='replace')}" if check.flow else ""
+        link = f' <a href="#t={check.at:.9f}{flow}">at {check.at:.1f} s</a>'
     phases = "" if check.phases is None else f"<br>{escape_html(check.phases)}"
-    return f"{_render_badge(check.verdict)} {escape_html(check.text)}{link}{phases}"
+    return f"{_render_badge(check.verdict)} {_render_prose(check.text)}{link}{phases}"
 
 
 def _render_badge(verdict: str) -> str:

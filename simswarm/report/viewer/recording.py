@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from math import inf
 from typing import Any
 
 from simswarm.check.invariant import describe_stopped_checkers
 from simswarm.report.phases import format_phases
+from simswarm.report.viewer.older_results import estimate_failure_time, estimate_premise_time
 from simswarm.report.viewer.page import Check, Heading
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
@@ -45,14 +47,20 @@ class Recording:
     @property
     def first_failure(self) -> Instant | None:
         """The time at which the first expectation or invariant failed."""
-        failed = [check.at for check in self._build_checks() if check.verdict == "fail"]
+        failed = [check.at for check in self.checks if check.verdict == "fail"]
         return min((round(at * 1e9) for at in failed if at is not None), default=None)
+
+    @property
+    def objections(self) -> list[Check]:
+        """The checks that have kept the run from passing, beginning with the earliest."""
+        verdict = self.result.get("verdict")
+        checks = [check for check in self.checks if check.verdict == verdict != "pass"]
+        return sorted(checks, key=lambda check: inf if check.at is None else check.at)
 
     def heading(self) -> Heading:
         """Return the header of the run's page."""
         result = self.result
         scenario = self.scenario
-        checks = self._build_checks()
         model = result.get("model", {})
         remarks = result.get("remarks", ())
         traffic = [
@@ -61,7 +69,7 @@ class Recording:
                 list_flow_names(scenario.traffic), result.get("traffic", ()), strict=False
             )
         ]
-        summary = self._summarize_verdict(checks)
+        summary = self._summarize_verdict()
         if self.other_release:
             summary += f"; judged by {self.other_release}"
         return Heading(
@@ -74,47 +82,54 @@ class Recording:
             not_modelled=model.get("not_modelled", ()),
             question=scenario.question,
             look_for=scenario.explanation,
-            checks=checks,
-            notes=[*traffic, *result.get("warnings", ())],
+            checks=self.checks,
+            notes=traffic,
+            warnings=result.get("warnings", ()),
             assumptions=model.get("assumptions", ()),
             input_files=scenario.origin.input_files,
         )
 
-    def _build_checks(self) -> list[Check]:
+    @cached_property
+    def checks(self) -> list[Check]:
+        """The violated invariants, the unmet premises and the expectations."""
         checks = []
         invariants = self.result.get("invariants", ())
         for invariant in invariants:
             name = invariant["name"]
             checks += [
-                Check("fail", f"{name}: {violation['message']}", violation["at"])
+                Check("fail", f"{name}: {violation['message']}", violation["at"], name=name)
                 for violation in invariant["violations"]
             ]
         reasons = ((invariant["name"], invariant.get("stopped", "")) for invariant in invariants)
         checks += [Check("undecided", line) for line in describe_stopped_checkers(reasons)]
-        checks += [
-            Check("undecided", f"{premise['name']}: {premise['message']}")
-            for premise in self.result.get("unmet_premises", ())
-        ]
-        return checks + [
-            Check(
-                outcome["verdict"],
-                f"{outcome['name']}: {outcome['message']}",
-                outcome["at"],
-                format_phases(outcome.get("phases", {}), outcome["verdict"]),
-            )
-            for outcome in self.result.get("expectations", ())
-        ]
+        checks += map(self._check_premise, self.result.get("unmet_premises", ()))
+        return [*checks, *map(self._check_expectation, self.result.get("expectations", ()))]
 
-    def _summarize_verdict(self, checks: Sequence[Check]) -> str:
+    def _check_premise(self, premise: Mapping[str, Any]) -> Check:
+        is_dated = "failed_at" in premise
+        at = premise["failed_at"] if is_dated else estimate_premise_time(premise, self.records)
+        name = premise["name"]
+        return Check("undecided", f"{name}: {premise['message']}", at, name=name)
+
+    def _check_expectation(self, outcome: Mapping[str, Any]) -> Check:
+        is_dated = "failed_at" in outcome
+        return Check(
+            outcome["verdict"],
+            f"{outcome['name']}: {outcome['message']}",
+            outcome["failed_at"] if is_dated else estimate_failure_time(outcome, self.records),
+            format_phases(outcome.get("phases", {}), outcome["verdict"]),
+            outcome.get("failed_flow"),
+            outcome["name"],
+        )
+
+    def _summarize_verdict(self) -> str:
         result = self.result
         if result.get("verdict") == "pass":
-            expected = f"{plural(len(checks), 'expectation')} and " if checks else ""
+            expected = f"{plural(len(self.checks), 'expectation')} and " if self.checks else ""
             checked = sum(bool(invariant["checked"]) for invariant in result["invariants"])
             passed = f"{expected}{plural(checked, 'invariant')} passed"
             return f"{passed} with seed {result['seed']}; other seeds may give other results"
-        by_time = sorted(checks, key=lambda check: inf if check.at is None else check.at)
-        reasons = [check.text for check in by_time if check.verdict == result.get("verdict")]
-        if reasons:
+        if reasons := [check.text for check in self.objections]:
             return reasons[0] + (f" (and {len(reasons) - 1} more)" if reasons[1:] else "")
         return str(
             result.get("error")

@@ -70,10 +70,11 @@ class RunDataBuilder:
         """The lines of the story so far, in chronological order."""
         return sorted([*self._story.lines, *self._closing_lines], key=lambda line: line.t)
 
-    def build(self, end: Instant) -> dict[str, object]:
+    def build(self, end: Instant, moments: Iterable[Instant] = ()) -> dict[str, object]:
         """Return the run up to the time `end`, ready for `json.dumps`.
 
-        All records up to that time must have been added.
+        All records up to that time must have been added. At each of the `moments`, the call
+        graph marks even a single failing request.
         """
         if not self._is_closed:
             self._story.advance(end)
@@ -108,7 +109,7 @@ class RunDataBuilder:
                 if series.is_long_running and name not in scenario.one_shot_services
             ],
             "traffic": _summarize_traffic(scenario, self._traffic_records, end),
-            "calls": build_call_graph(scenario, self._traffic_records),
+            "calls": build_call_graph(scenario, self._traffic_records, moments),
         }
 
 
@@ -158,6 +159,7 @@ def _summarize_traffic(
         return None
     interval = 100 * (to_milliseconds(end) // (100 * MAX_POINTS) + 1)
     counts: Counter[tuple[int, str, str, int]] = Counter()
+    first_failures: dict[tuple[int, str, str, int], int] = {}
 
     def round_up(t: Instant) -> int:
         return min(-(-to_milliseconds(t) // interval) * interval, to_milliseconds(end))
@@ -166,13 +168,15 @@ def _summarize_traffic(
         if isinstance(record, RequestFailed):
             sent = round_up(record.t_ns - round(record.duration * SECOND))
             flow = record.flow or record.service
-            counts[sent, flow, record.error or "", round_up(record.t_ns)] += 1
+            group = sent, flow, record.error or "", round_up(record.t_ns)
+            counts[group] += 1
+            first_failures.setdefault(group, to_milliseconds(min(record.t_ns, end)))
     rates = [f"{SECOND / flow.rate.interval:.4g}/s" for flow in flows]
     return {
         "flows": list(zip(list_flow_names(flows), rates, strict=True)),
         "interval": interval,
         "failures": [
-            [sent, error, count, flow, failed]
+            [sent, error, count, flow, first_failures[sent, flow, error, failed]]
             for (sent, flow, error, failed), count in sorted(counts.items())
         ],
     }

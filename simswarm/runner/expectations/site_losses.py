@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from simswarm.runner.expectations.availability import AvailabilityChecker
 from simswarm.runner.expectations.checker import ExpectationChecker
+from simswarm.runner.expectations.failure_moments import find_failure_moment
 from simswarm.runner.state.episodes import Episode
 from simswarm.runner.state.view import ClusterView
 from simswarm.swarm.base.time import Duration, Instant
@@ -28,6 +29,8 @@ class SiteLoss(NamedTuple):
     lost: Duration
     accepted: Duration
     verdict: Verdict | None
+    failed_at: Instant | None = None
+    """The moment that shows a flow's loss."""
 
 
 class EpisodeLosses(NamedTuple):
@@ -105,9 +108,12 @@ def _measure_flows(
     for name, flow in view.flows.items():
         if name in view.requests.last_services:  # No node is to blame if it has never worked.
             failed = view.requests.log(name).list_failed(span)
-            excused = sum((name, sent) in accepted for sent in failed)
-            lost = (len(failed) - excused) * flow.rate.interval
-            yield name, SiteLoss(lost, excused * flow.rate.interval, _find_worst(verdicts[name]))
+            counted = [sent for sent in failed if (name, sent) not in accepted]
+            lost = len(counted) * flow.rate.interval
+            excused = len(failed) * flow.rate.interval - lost
+            moment = find_failure_moment(view, name, counted or failed)
+            failed_at = None if moment is None else moment.at
+            yield name, SiteLoss(lost, excused, _find_worst(verdicts[name]), failed_at)
 
 
 def _measure_services(limits: Iterable[AvailabilityChecker]) -> dict[str, SiteLoss]:

@@ -44,7 +44,8 @@ def find_early_passes(run: RunFacts) -> Iterator[UnmetPremise]:
             "or `after: 0s` if you mean the start"
         )
         name = f"expectation '{checker.name}'"
-        yield UnmetPremise(name, "untested", message, line=checker.expectation.line)
+        line = checker.expectation.line
+        yield UnmetPremise(name, "untested", message, line=line, failed_at=times[0] / 1e9)
 
 
 def _has_passed_before(checker: EventuallyChecker, time: Instant) -> bool:

@@ -18,7 +18,8 @@ def find_missing_turns(run: RunFacts) -> Iterator[UnmetPremise]:
         if progress.is_under_way:
             begun = plural(len(progress.begun), "turn")
             message = f"the run ended after {begun}, before the last one was over; remove `until`"
-            yield UnmetPremise(name, "trigger", message, line=event.line)
+            end = (run.end or 0) / 1e9
+            yield UnmetPremise(name, "trigger", message, line=event.line, failed_at=end)
         for service, accepted in progress.hidden:
             message = (
                 f"whenever {service} lost its node, the accepted outage of "

@@ -38,7 +38,8 @@ def find_counted_unbound_tasks(run: RunFacts) -> Iterator[UnmetPremise]:
                 "(moby#35508); shorten that wait, or to count such a task, expect instead "
                 f"running: {{service: {service}, at_least: N, seen_by: managers}}"
             )
-            yield UnmetPremise(f"service '{service}'", "untested", message)
+            since, _ = periods[0]
+            yield UnmetPremise(f"service '{service}'", "untested", message, failed_at=since / 1e9)
 
 
 def _list_unbound_periods(run: RunFacts) -> dict[str, list[tuple[Instant, Instant]]]:

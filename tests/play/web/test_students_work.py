@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 from simswarm.play.lessons import load_lesson, load_shipped_lessons
 from simswarm.play.shell import HOME
 from tests.play.web.page import button, card
-from tests.play.web.served import SERVICE, SWARM, served_page
+from tests.play.web.served import SERVICE, SWARM, served_page, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -87,9 +87,12 @@ def test_a_lesson_keeps_the_students_file_under_another_name(tab):
         tab.click(".catalogue button")
         button(tab, "Start lesson").click()
         expect(tab.locator("#notice")).to_contain_text("Your stack.yml is now stack.mine.yml")
-        assert server.call("lesson", position=0) == {}  # The lesson's own file needs no copy.
+        server.call("lesson", position=0)  # The lesson's own file needs no copy.
         server.run("echo changed > stack.yml")
-        assert server.call("lesson", position=0) == {f"{HOME}/stack.yml": f"{HOME}/stack.mine1.yml"}
+        server.call("lesson", position=0)  # as from another tab
+        expect(tab.locator("#notice")).to_contain_text("Your stack.yml is now stack.mine1.yml")
+        tab.reload()  # as after `--files DIR --lesson NAME`
+        expect(tab.locator("#notice")).to_contain_text("stack.mine1.yml")
         assert server.playground.files.read(f"{HOME}/stack.mine.yml") == b"mine\n"
 
 
@@ -128,3 +131,71 @@ def test_enter_in_the_editor_keeps_the_indentation(tab, server):
     expect(editor).to_have_value("services:\n  web:")
     editor.press("Enter")
     expect(editor).to_have_value("services:\n  web:\n  ")
+
+
+def test_an_address_asks_first_even_if_the_transcript_was_erased(tab):
+    with served_page(lessons=[load_lesson("failover"), load_lesson("scaling")]) as server:
+        server.call("lesson", position=0)
+        server.run("docker network create -d overlay mine")
+        server.call("console/clear", console="node1")
+        tab.goto(server.url.replace("#", "?lesson=scaling#"))
+        button(tab, "Cancel").click()
+        assert "mine" in server.run("docker network ls")
+
+
+def test_an_overwritten_text_is_kept_and_every_tab_is_told(tab, server):
+    server.run("echo first > a.yml")
+    tab.goto(server.url)
+    server.call("files/write", path="a.yml", content="", base_hash=None)
+    expect(tab.locator("#notice")).to_contain_text("Your a.yml is now a.mine.yml")
+    assert server.playground.files.read(f"{HOME}/a.mine.yml") == b"first\n"
+
+
+def test_only_the_tab_that_saves_gets_the_download(server):
+    server.call("console/click", console="node1", text="sim save a.yaml", page="mine")
+    wait_until(lambda: server.call("poll", cursor=0, page="mine")["effects"])
+    assert server.call("poll", cursor=0, page="other")["effects"] == []
+
+
+def test_the_number_of_replicas_follows_a_completed_name_without_a_space(server):
+    server.run(f"docker swarm init\n{SERVICE}")
+    completed = server.call("console/complete", console="node1", text="docker service scale w")
+    assert completed["text"] == "docker service scale web="
+
+
+def test_the_current_step_is_one_tab_away_and_the_arrows_reach_earlier_ones(tab):
+    with served_page(lessons=[load_lesson("failover")]) as server:
+        server.call("lesson", position=0, step=4)
+        tab.goto(server.url)
+        expect(tab.locator(".lesson-steps .done")).to_have_count(3)
+        tab.locator(".guide-body").press("Tab")
+        expect(tab.locator(".current button").first).to_be_focused()
+        tab.keyboard.press("ArrowUp")
+        expect(tab.locator(".done button").last).to_be_focused()
+
+
+def test_a_card_counts_the_tasks_that_are_out_of_view(tab, server):
+    server.run(f"{SWARM}\n{SERVICE.replace('replicas 3', 'replicas 120')}")
+    tab.goto(server.url)
+    mark = card(tab, "node2").locator(".overflow")
+    expect(mark).to_be_in_viewport(ratio=0.99)
+    assert 0 < int(mark.inner_text()) < 40
+    server.run("docker service scale web=3")
+    expect(mark).to_be_hidden()
+
+
+def test_an_upload_goes_on_after_a_large_file_and_a_failed_save_is_repeated(tab, server):
+    tab.goto(server.url)
+    tab.get_by_role("tab", name="Files").click()
+    contents = {"large": b"x" * 6_000_001, "small": b"x"}
+    files = [{"name": name, "mimeType": "", "buffer": data} for name, data in contents.items()]
+    tab.locator("input[type=file]").set_input_files(files)
+    status = tab.locator(".editor-bar")
+    expect(status).to_contain_text("Can't upload large")
+    assert server.call("files/list") == [f"{HOME}/small"]
+    tab.route("**/api/**", lambda route: route.abort())
+    tab.get_by_label("content of the file").fill("edited")
+    expect(status).to_contain_text("Not saved")
+    tab.unroute_all()
+    expect(status).not_to_contain_text("Not saved")
+    assert server.call("files/read", path="small")["text"] == "edited"

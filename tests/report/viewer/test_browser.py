@@ -17,6 +17,7 @@ import simswarm
 from simswarm.audits.output.page.document import render_audit_page
 from simswarm.audits.summary import summarize
 from simswarm.cli.app import run as run_command
+from simswarm.report.site_table import format_site_table
 from simswarm.report.viewer import (
     Heading,
     NodeState,
@@ -32,6 +33,7 @@ from simswarm.report.viewer import (
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from tests.audits.audited import InProcess, audited
 from tests.browsers import assert_accessible, open_chromium, serious_findings
+from tests.report.viewer.failed_runs import CRASH, FAILURE_PARTS, IS_IN_VIEW, run_shop
 from tools.pictures import ROOT, write_examples
 
 pytestmark = pytest.mark.slow
@@ -749,3 +751,100 @@ def test_the_controls_and_the_affected_nodes_of_a_large_swarm_are_in_view(visit,
         expect(tab.locator(part)).to_be_in_viewport(ratio=0.99)
     graph = tab.locator(".graph > svg")
     assert graph.bounding_box()["width"] == pytest.approx(float(graph.get_attribute("width")), 0.01)
+
+
+def open_on_laptop(visit, page, link=""):
+    visit(page).set_viewport_size({"width": 1366, "height": 650})
+    return visit(page, link)
+
+
+def read_clock(tab):
+    return float(tab.locator(".clock").first.inner_text().split()[0])
+
+
+BLIP = {"at": "5s", "container": {"target": "db.1", "exit": 1}}
+
+
+@pytest.mark.parametrize(
+    ("events", "options"),
+    [
+        ([CRASH], {"failed_requests": "1%", "workers": 27, "siblings": 27}),
+        ([CRASH], {"failed_requests": 0, "timeout": "60s"}),
+        ([BLIP, CRASH], {"max_downtime": "12s"}),
+        ([BLIP, CRASH], {"latency": {"p99": "1s"}}),
+        ([BLIP | {"at": "30s"}], {"failed_requests": "1%"}),
+    ],
+)
+def test_a_failed_run_opens_with_the_failing_call_in_view(visit, events, options):
+    run = run_shop(*events, **options)
+    tab = open_on_laptop(visit, run.view())
+    assert 30 <= read_clock(tab) < 55
+    assert read_clock(tab) == pytest.approx(run.result["expectations"][0]["failed_at"], abs=0.1)
+    assert "api → db" in tab.inner_text(".causes li")
+    assert [part for part in FAILURE_PARTS if not tab.evaluate(IS_IN_VIEW, part)] == []
+
+
+def test_a_result_without_the_time_of_its_failure_opens_in_the_outage(visit):
+    recording = run_shop(CRASH, failed_requests="1%")._recording()
+    del recording.result["expectations"][0]["failed_at"]
+    tab = visit(build_swarm_page(recording))
+    assert 30 <= read_clock(tab) < 40
+    assert "api → db" in tab.inner_text(".causes")
+
+
+def test_an_undecided_release_opens_at_its_rollback(visit):
+    run = simswarm.run("""\
+simswarm: 1
+begin: converged
+stack: {services: {web: {image: "web:1", deploy: {update_config: {failure_action: rollback}}}}}
+images: {"web:2": {exit: {after: 1s, code: 1}}}
+events: [{at: 10s, update: {service: web, image: "web:2"}}]
+expect: [{running: {service: web, at_most: 2}}]
+""")
+    tab = visit(run.view())
+    assert "rollback started" in tab.inner_text(".services")
+    assert "state: rollback" in tab.inner_text(".verdict summary code")
+
+
+def test_a_cell_of_the_site_table_leads_to_its_outage(visit):
+    run = run_shop(BLIP, CRASH, max_downtime="12s")
+    tab = open_on_laptop(visit, run.view(), "#t=0")
+    cells = tab.locator(".sites tr > *").all_inner_texts()
+    lines = format_site_table(run.result["turns"], 200, is_complete=True)
+    assert cells == [cell for line in lines for cell in re.split(" {2,}", line)]
+    tab.locator(".sites button").last.click()
+    assert 30 <= read_clock(tab) < 40
+    assert tab.evaluate(IS_IN_VIEW, ".broken .mark")
+    assert_accessible(tab)
+    press(tab, "h")
+    expect(tab.locator(".sites")).to_be_hidden()
+
+
+def test_a_verdict_and_an_end_are_differences_which_predicting_hides(visit):
+    text = (
+        RECOVERY.replace("after: it", "after: it, within: 60s") + "title: It recovers\nuntil: 70s"
+    )
+    passed = simswarm.run(text, 1)
+    failed = simswarm.run(text.replace("60s", "2s"), 1)
+    tab = open_on_laptop(visit, passed.view(failed))
+    assert read_clock(tab) == 7
+    assert "only in B: converged fails" in tab.inner_text(".controls")
+    for part in (".slider input", ".controls .answer:not(button)"):
+        expect(tab.locator(part)).to_be_in_viewport(ratio=0.99)
+    assert read_clock(visit(passed.view(simswarm.run(text, 1, until="9s")))) == 9
+    tab = visit(passed.view(failed, predict=True), "#t=25")
+    assert not re.search("It recovers|FAIL|difference|only in", tab.inner_text("body"))
+    assert press(tab, "d") == "#t=25"
+
+
+def test_escape_closes_the_card_of_a_tile(visit):
+    tab = visit(simswarm.run("simswarm: 1\nuntil: 1s\ncluster: {workers: 27}").view(at="1s"))
+    for _ in range(2):
+        tab.locator(".nodes .node").last.click()
+        expect(tab.locator(".pinned .node")).to_be_visible()
+        press(tab, "Escape")
+        expect(tab.locator(".pinned .node")).to_be_hidden()
+
+
+def test_a_time_before_the_start_is_negative_in_a_long_run(visit, later_outage):
+    assert visit(later_outage.view()).evaluate("formatTime(-4796, 700000, 3)") == "-4.796 s"

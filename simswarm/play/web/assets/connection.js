@@ -33,6 +33,7 @@ class Connection {
       send,
       onUpdate,
       onFailure,
+      page: String(Math.random()),
       known: {},
       past: null,
       hurryUntil: 0,
@@ -78,7 +79,11 @@ class Connection {
   /** Poll once, and return the time until the next poll. */
   async poll() {
     try {
-      const update = await this.request("poll", { ...this.known, past: this.past });
+      const update = await this.request("poll", {
+        ...this.known,
+        past: this.past,
+        page: this.page,
+      });
       this.known = { cursor: update.cursor, run_version: update.run_version };
       this.onUpdate(update);
       return performance.now() < this.hurryUntil ? HURRIED_POLL_MS : POLL_MS;

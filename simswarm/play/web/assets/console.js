@@ -193,7 +193,11 @@ class ConsolePanel {
   /** Send a `ConsoleRequest`. Resolve to its result, or to undefined after showing its failure. */
   async send(action, text = "") {
     try {
-      return await this.connection.act(`console/${action}`, { console: this.name, text });
+      return await this.connection.act(`console/${action}`, {
+        console: this.name,
+        text,
+        page: this.connection.page,
+      });
     } catch (error) {
       this.screen.addLine("error", `Not sent: ${error.message}`);
       this.follow();

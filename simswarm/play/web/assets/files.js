@@ -91,7 +91,10 @@ class FilesPanel {
       ),
     );
     addEventListener("beforeunload", (event) => this.isModified && event.preventDefault());
-    setInterval(() => this.element.hidden || this.refresh(), REFRESH_MS);
+    setInterval(() => {
+      if (this.hasLostServer) this.save();
+      if (!this.element.hidden) this.refresh();
+    }, REFRESH_MS);
   }
 
   get isModified() {
@@ -105,6 +108,13 @@ class FilesPanel {
   report(text, isError = false) {
     setText(this.status, text);
     this.status.className = isError ? "error" : "";
+    this.hasLostServer = false;
+  }
+
+  /** Report a failed request. If the server didn't respond, the request is repeated. */
+  reportFailure(error, prefix = "") {
+    this.report(prefix + error.message, true);
+    this.hasLostServer = error.status === null;
   }
 
   /** Read the list and an unmodified file again, because commands or other tabs may change them. */
@@ -117,9 +127,9 @@ class FilesPanel {
     if (!path || !mayReplace()) return;
     try {
       const file = await this.connection.request("files/read", { path });
-      if (mayReplace() && (file.hash !== hash || !this.path)) this.show(file);
+      if (mayReplace() && (file.hash !== hash || !this.path || this.hasLostServer)) this.show(file);
     } catch (error) {
-      if (mayReplace()) this.report(error.message, true);
+      if (mayReplace()) this.reportFailure(error);
     }
   }
 
@@ -232,7 +242,7 @@ class FilesPanel {
       if (path === this.path) Object.assign(this, { hash, savedText: text });
     } catch (error) {
       this.conflict.hidden = error.status !== CHANGED_MEANWHILE;
-      this.report(`Not saved: ${error.message}`, true);
+      this.reportFailure(error, "Not saved: ");
       return false;
     }
     this.conflict.hidden = true;
@@ -267,6 +277,7 @@ class FilesPanel {
 
   async upload(files) {
     this.picker.value = ""; // so that choosing the same file again is a change
+    const failures = [];
     for (const file of files) {
       const path = HOME + file.name;
       const exists = this.paths.includes(path);
@@ -280,10 +291,11 @@ class FilesPanel {
           throw new Error(`it exceeds ${MAX_UPLOAD_BYTES / 1e6} MB`);
         await this.write(path, new Uint8Array(await file.arrayBuffer()), exists ? null : "");
       } catch (error) {
-        this.report(`Can't upload ${file.name}: ${error.message}`, true);
-        return;
+        failures.push(`Can't upload ${file.name}: ${error.message}`);
+        continue;
       }
       await (path === this.path ? this.load(path) : this.open(path));
     }
+    if (failures.length) this.report(failures.join(". "), true);
   }
 }

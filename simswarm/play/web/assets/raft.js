@@ -103,15 +103,17 @@ class RaftLayer {
     if (!entry) {
       const sample = (commit) =>
         html("span", { class: "log", "aria-hidden": true }, entryBox(1, 1, commit)[0]);
-      return html(
+      const legend = html(
         "p",
-        { class: "muted", role: "status" },
+        "muted",
         "A box is a log entry, colored by its term, above its index. Solid ",
         sample(1),
         " is committed, dashed ",
         sample(0),
         " isn't known to be. Select one to read it. ✕ A message doesn't arrive.",
       );
+      // The legend is no news, but a screen reader needs the region before an entry is selected.
+      return [html("p", { role: "status" }), legend];
     }
     const { commit, overwritten = [] } = raft.members[entry.name] ?? {};
     const isHeld = raft.members[entry.name]?.entries.some((other) => isSameEntry(other, entry));

@@ -42,14 +42,15 @@ class CallGraph {
       );
     const viewBox = `-4 ${-(rows + 0.5) * ROW_HEIGHT} ${width} ${height}`;
     const description = `${label}${edges.map((edge) => this.words(edge)).join("; ")}`;
+    this.drawing = html(
+      "div",
+      { class: "graph", tabindex: 0, role: "img", "aria-label": description },
+      svg("svg", { viewBox, width, height }, this.arrows, this.shapes),
+    );
     this.element = html(
       "div",
       "calls",
-      html(
-        "div",
-        { class: "graph", tabindex: 0, role: "img", "aria-label": description },
-        svg("svg", { viewBox, width, height }, this.arrows, this.shapes),
-      ),
+      this.drawing,
       html("div", {}, this.causes, legend.length > 1 && html("ul", "legend", legend)),
     );
   }
@@ -138,9 +139,24 @@ class CallGraph {
     );
   }
 
-  /** `running` returns the number of a service's running tasks, and that number in words. */
-  show(now, running) {
-    const broken = this.breaks.map((track) => track[lastUpTo(track, now)]?.[1]).filter(Boolean);
+  /** Scroll the graph, and the panel around it, to the first failing call and its callee. */
+  revealFirstBroken(panel) {
+    const mark = this.arrows[this.firstBroken].lastChild;
+    reveal(this.drawing, this.shapes[this.edges[this.firstBroken].callee]);
+    reveal(this.drawing, mark);
+    reveal(panel, mark);
+  }
+
+  /**
+   * `running` returns the number of a service's running tasks, and that number in words. The causes
+   * of `firstFlow` are listed first.
+   */
+  show(now, running, firstFlow) {
+    const broken = this.breaks
+      .map((track) => track[lastUpTo(track, now)]?.[1])
+      .filter(Boolean)
+      .sort(([, a], [, b]) => (b === firstFlow) - (a === firstFlow));
+    this.firstBroken = broken[0]?.[0];
     this.arrows.forEach((arrow, n) =>
       arrow.classList.toggle(
         "broken",

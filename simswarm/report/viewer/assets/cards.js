@@ -38,6 +38,7 @@ const faultsOf = (node) =>
 
 /** Format a time as `125.0 s`, or as `2m05.0s` if the run, which lasts until `end`, is long. */
 function formatTime(t, end = 0, digits = 1) {
+  if (t < 0 && digits === 3) return `-${formatTime(-t, 0, digits)}`; // before the scenario began
   // Milliseconds have been rounded up, which must not round up the tenths again.
   const seconds = ((digits < 3 ? Math.max(t - 0.5, 0) : t) / 1000).toFixed(digits);
   if (!isLong(Math.max(t, end))) return `${seconds} s`;

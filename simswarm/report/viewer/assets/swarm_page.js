@@ -7,6 +7,7 @@ const TICK_MS = 50;
 class WhatIf {
   constructor(command, run) {
     this.command = command;
+    this.end = run.end;
     // Other names would need quoting for the shell.
     this.names = run.nodes.map(([name]) => name).filter((name) => /^[\w.-]+$/.test(name));
     this.node = html(
@@ -36,10 +37,9 @@ class WhatIf {
     const isUp = (name) => nodes.some((node) => node?.name === name && !node.outage);
     for (const option of this.node.options) option.disabled = !isUp(option.value);
     if (!isUp(this.node.value)) this.node.value = this.names.find(isUp) ?? this.node.value;
-    updateChildren(
-      this.text,
-      `${this.command} --fork-at ${now / 1000}s --with 'crash: ${this.node.value}'`,
-    );
+    const command = `${this.command} --fork-at ${now / 1000}s --with 'crash: ${this.node.value}'`;
+    this.button.hidden = now >= this.end;
+    updateChildren(this.text, this.button.hidden ? "the run is over; go back first" : command);
     updateChildren(this.button, "Copy");
   }
 
@@ -51,7 +51,7 @@ class WhatIf {
 }
 
 class SwarmPage {
-  constructor({ runs, parting, difference, opening, predict, command }) {
+  constructor({ runs, parting, difference, opening, flow, predict, command }) {
     const pair = runs.length > 1;
     const end = (this.end = Math.max(1, ...runs.map((run) => run.end)));
     const seek = (t) => this.seek(t);
@@ -65,6 +65,12 @@ class SwarmPage {
         parting,
       });
       view.update(run);
+      const select = (t, site) => {
+        this.showFailure(t, site);
+        seek(t);
+      };
+      const table = run.sites && siteTable(run.sites, view.label, select);
+      view.element.append(html("div", "aside", table, view.story));
       return view;
     });
     if (this.whatIf) this.views[0].stage.append(this.whatIf.element);
@@ -80,10 +86,11 @@ class SwarmPage {
       parting !== null && [
         "d",
         `First difference, ${formatTime(parting, end)}`,
-        () => seek(parting),
+        () => this.predict || seek(parting),
       ],
     ]);
     this.buttons.get(" ").className = "primary";
+    this.buttons.get("d")?.classList.add("answer");
     this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
     const legend =
       runs.some((run) => run.healthy.length) &&
@@ -115,11 +122,17 @@ class SwarmPage {
     this.play(false);
     followLinks((link) => {
       const t = Math.ceil(parseFloat(link.get("t")) * 1000 - 1e-7);
-      if (Number.isFinite(t)) this.show(t, link.has("predict"));
-      else if (link.has("predict")) this.show(0, true);
-      else this.show(opening, predict);
-      for (const view of this.views) view.revealAffectedNode();
+      const hidesAnswers = link.has("predict") || (this.predict ?? predict);
+      const start = link.has("predict") ? 0 : opening;
+      this.showFailure(Number.isFinite(t) ? t : start, link.get("flow") ?? flow, hidesAnswers);
     });
+  }
+
+  /** Show a time, and scroll to what fails then, beginning with the requests of `flow`. */
+  showFailure(t, flow, predict = this.predict) {
+    for (const view of this.views) view.flow = flow;
+    this.show(t, predict);
+    for (const view of this.views) view.revealFailure();
   }
 
   show(t, predict = this.predict) {

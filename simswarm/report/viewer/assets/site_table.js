@@ -1,0 +1,31 @@
+// Draws the table of sites and outages (data from site_table.py).
+
+/** Return the table. A click on a cell calls `select(t, site)`. */
+function siteTable({ headings, rows, legend }, label, select) {
+  const cell = (site, [text, verdict, t], outage) =>
+    html(
+      "td",
+      verdict === "pass" ? "" : (verdict ?? ""),
+      text &&
+        html(
+          "button",
+          { "aria-label": `${site}, ${outage}: ${text}`, onclick: () => select(t, site) },
+          text,
+        ),
+    );
+  const head = headings.map((heading) => html("th", { scope: "col" }, heading));
+  const body = rows.map(([site, cells]) =>
+    html(
+      "tr",
+      {},
+      html("th", { scope: "row" }, site),
+      cells.map((content, n) => cell(site, content, headings[n + 1])),
+    ),
+  );
+  return html(
+    "section",
+    { class: "sites answer", "aria-label": `${label}sites and outages` },
+    html("table", {}, html("thead", {}, html("tr", {}, head)), html("tbody", {}, body)),
+    legend && html("p", "muted", legend.replaceAll("`", "")),
+  );
+}
