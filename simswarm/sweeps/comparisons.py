@@ -50,7 +50,9 @@ def describe_passing_values(rows: Sequence[Row], paths: Sequence[str]) -> str | 
     parts = [f"every run passes with {'; also with '.join(answers)}"] if answers else []
     if gaps:
         parts.append(f"no failure, but not every seed and setting was run, with {join_names(gaps)}")
-    return "; ".join(parts) or "no single value is enough for every run to pass"
+    if not parts and any(row["verdict"] == "fail" for row in others):
+        return "no single value is enough for every run to pass"
+    return "; ".join(parts) or None
 
 
 def describe_undecided_runs(rows: Sequence[Row]) -> list[str]:

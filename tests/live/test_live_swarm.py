@@ -148,7 +148,7 @@ name: short
 stack: {services: {web: {image: a, deploy: {replicas: 2}}}}
 cluster: {managers: 3, workers: WORKERS}
 events: [{at: 1s, link: {from: m2, to: m3, latency: 1ms}}]
-expect: [{converged: {within: 60s}}]
+expect: [{converged: {after: 0s, within: 60s}}]
 """
 
 

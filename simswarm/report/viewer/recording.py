@@ -130,7 +130,9 @@ class Recording:
             passed = f"{expected}{plural(checked, 'invariant')} passed"
             return f"{passed} with seed {result['seed']}; other seeds may give other results"
         if reasons := [check.text for check in self.objections]:
-            return reasons[0] + (f" (and {len(reasons) - 1} more)" if reasons[1:] else "")
+            return reasons[0] + (
+                f" (and {plural(len(reasons) - 1, 'other check')})" if reasons[1:] else ""
+            )
         return str(
             result.get("error")
             or result.get("live", {}).get("undecided")

@@ -157,7 +157,9 @@ def _summarize_traffic(
     flows = scenario.traffic
     if not flows:
         return None
-    interval = 100 * (to_milliseconds(end) // (100 * MAX_POINTS) + 1)
+    # In less time than a flow takes to send a request, a single failure would seem a high rate.
+    shortest = to_milliseconds(min(flow.rate.interval for flow in flows))
+    interval = max(shortest, 100 * (to_milliseconds(end) // (100 * MAX_POINTS) + 1))
     counts: Counter[tuple[int, str, str, int]] = Counter()
     first_failures: dict[tuple[int, str, str, int], int] = {}
 

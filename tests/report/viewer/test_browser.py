@@ -815,6 +815,7 @@ def test_a_cell_of_the_site_table_leads_to_its_outage(visit):
     tab.locator(".sites button").last.click()
     assert 30 <= read_clock(tab) < 40
     assert tab.evaluate(IS_IN_VIEW, ".broken .mark")
+    assert tab.inner_text(".sentence").startswith("requests of staff fail: ")
     assert_accessible(tab)
     press(tab, "h")
     expect(tab.locator(".sites")).to_be_hidden()

@@ -157,6 +157,7 @@ class CallGraph {
       .filter(Boolean)
       .sort(([, a], [, b]) => (b === firstFlow) - (a === firstFlow));
     this.firstBroken = broken[0]?.[0];
+    this.causeOfFirstFlow = broken.find(([, flow]) => flow === firstFlow)?.[2];
     this.arrows.forEach((arrow, n) =>
       arrow.classList.toggle(
         "broken",

@@ -130,7 +130,7 @@ class SwarmPage {
 
   /** Show a time, and scroll to what fails then, beginning with the requests of `flow`. */
   showFailure(t, flow, predict = this.predict) {
-    for (const view of this.views) view.flow = flow;
+    for (const view of this.views) view.failure = { t, flow };
     this.show(t, predict);
     for (const view of this.views) view.revealFailure();
   }
