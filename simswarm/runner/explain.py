@@ -16,6 +16,7 @@ from simswarm.report.task_path import TaskPath, TaskPaths
 from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.runner.seek import replay_until
+from simswarm.runner.support import require_supported_scenario
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, Instant
 from simswarm.swarm.base.trace.committed import TaskMessageChanged, TaskStateChanged
@@ -68,8 +69,9 @@ def explain_task(
         at: The time to explain, in nanoseconds since time 0.
 
     Raises:
-        ScenarioError: The task doesn't exist at that time.
+        ScenarioError: The task doesn't exist at that time, or the scenario is a hunt.
     """
+    require_supported_scenario(scenario, planted=None)
     trace = [record for record in stored if record.t_ns <= at]
     paths = TaskPaths(trace)
     path = paths.find(name)
