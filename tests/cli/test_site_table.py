@@ -45,6 +45,8 @@ def test_the_table_has_every_failed_request_in_the_column_of_its_outage():
     first, second = result["turns"]
     shop, blog = (flow["failed"] / 2 for flow in result["traffic"])
     assert (first["nodes"], second["nodes"]) == (["w1"], ["w2"])
+    assert first["at"] <= first["flows"]["shop"].pop("failed_at") < 25
+    assert second["at"] <= second["flows"]["blog"].pop("failed_at") < 110
     assert first["flows"]["shop"] == {"lost": shop, "accepted": 0, "verdict": None}
     assert second["flows"]["blog"] == {"lost": blog, "accepted": 0, "verdict": "fail"}
     assert min(shop, blog) > 20
@@ -82,7 +84,14 @@ def test_a_failed_row_leaves_the_details_to_the_table_unless_verbose(tmp_path, m
 
 def make_turn(node, lost):
     loss = {"lost": lost, "accepted": 0, "verdict": "fail" if lost > 12 else "pass"}
-    return {"event": "e", "action": "crash", "nodes": [node], "flows": {"a": loss}, "services": {}}
+    return {
+        "event": "e",
+        "action": "crash",
+        "nodes": [node],
+        "at": 0,
+        "flows": {"a": loss},
+        "services": {},
+    }
 
 
 def test_of_many_outages_the_short_table_has_the_worst_and_fits_the_width():

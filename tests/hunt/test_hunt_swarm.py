@@ -28,6 +28,7 @@ from simswarm.scenario.loading.write import (
     format_locked_scenario,
     format_scenario,
 )
+from simswarm.scenario.recorded_digest import add_model_version
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND
 from tests.paths import ROOT
@@ -183,7 +184,7 @@ def test_a_failure_is_found_shrunk_and_reproduced_by_its_file(shrunk):
     assert small.invariant == found.invariant
     assert len(small.faults) < small.original_count == len(found.faults)
     assert all(small.necessary)
-    assert texts[-1] == small.text
+    assert add_model_version(texts[-1]) == small.text
     assert len(small.text) < len(found.text)
     assert "{after: 30s, within: 20s}" in small.text, "expectations keep their times"
     assert "scale" not in small.text, "the swarm fails to converge without it too"

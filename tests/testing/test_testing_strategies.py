@@ -96,7 +96,7 @@ def test_scenarios_draw_every_form_of_fault(monkeypatch):
         return partial(watched, chosen) if chosen in forms else chosen
 
     monkeypatch.setattr(RandomStream, "choice", watching_choice)
-    strategy = scenarios(max_events=30, settle=None)
+    strategy = scenarios(faults=faults.all, max_events=30, settle=None)
     with suppress(NoSuchExample):
         find(
             strategy,
