@@ -57,7 +57,7 @@ def describe_passing_values(rows: Sequence[Row], paths: Sequence[str]) -> str | 
 
 def describe_undecided_runs(rows: Sequence[Row]) -> list[str]:
     """Return the note by which a figure counts its undecided runs, if it has any."""
-    undecided = sum(row["verdict"] == "undecided" for row in rows)
+    undecided = sum(row.get("verdict") == "undecided" for row in rows)
     return [f"{undecided} of {plural(len(rows), 'run')} undecided"] if undecided else []
 
 

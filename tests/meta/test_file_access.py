@@ -38,6 +38,11 @@ OTHER_WRITERS = {
         {"open", "mkdir", "os.makedirs"},
         "builds the sandbox's root, and imports nothing of simswarm",
     ),
+    "scenario/secret_key.py": (
+        {"mkdir", "open", "os.link", "replace", "unlink"},
+        "the user's key, which must be private and must never replace one that is in use",
+    ),
+    "sweeps/resuming.py": ({"replace"}, "renumbers the bundles in a sweep's own folder"),
     "worlds/live/tls.py": ({"unlink"}, "a file from mkstemp"),
     "worlds/live/disk.py": (
         {"unlink", "rename", "replace"},
@@ -69,6 +74,7 @@ OTHER_WRITERS = {
 READING = {"open", "read_text", "read_bytes", "open_file", "read_file", "read_text_file"}
 OTHER_READERS = {
     "scenario/loading/load.py": {"read_text"},  # the scenario itself
+    "scenario/secret_key.py": {"open", "read_bytes"},  # the user's key
     "runner/results/bundle.py": {"open_file", "open"},  # bundles
     "runner/results/journal.py": {"open_file", "read_file"},  # a journal's own files
     "live/hosts/host.py": {"open"},  # a channel, not a file

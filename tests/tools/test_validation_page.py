@@ -34,7 +34,7 @@ def test_the_page_separates_the_timers_from_the_machine_and_counts_the_margin():
     crash = replace(TEN_SECONDS, scenario="worker-crash", real=(9, 15.2, 15.3))
     requests = replace(crash, unit="requests")
     page = format_page([TEN_SECONDS, crash, requests], read_measurements(PUBLISHED), "A test")
-    assert "crashes and partitions | 1 of 3 | 2 | 5.2 s |" in page
+    assert "crashes, freezes and partitions | 1 of 3 | 2 | 5.2 s |" in page
     assert "drains and scaling | 1 of 3 | 2 | 2.5 s |" in page
     assert "4 of the 6 real times stayed within this margin" in page
     assert page.count("| overloaded |") == 6

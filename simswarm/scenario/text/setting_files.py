@@ -47,7 +47,7 @@ def resolve_file_names(path: str, value: Any, origin: Path, folder: Path) -> Any
 
 
 def map_file_names(
-    path: str, value: Any, rename: Callable[[str], str], edit_command: Callable[[str], str]
+    path: str, value: Any, map_path: Callable[[str], str], edit_command: Callable[[str], str]
 ) -> Any:
     """Return a setting's value with its file names and its docker commands converted."""
 
@@ -58,10 +58,10 @@ def map_file_names(
             case list():
                 return [convert(f"{keys}/{index}", item) for index, item in enumerate(value)]
             case str() if _FILE_KEYS.fullmatch(keys):
-                return rename(value)
+                return map_path(value)
             case str() if _BIND_KEYS.fullmatch(keys) and value.startswith("."):
                 source, colon, rest = value.partition(":")
-                return rename(source) + colon + rest
+                return map_path(source) + colon + rest
             case str() if _COMMAND_KEYS.fullmatch(keys):
                 return edit_command(value)
         return value

@@ -63,7 +63,7 @@ def played(here: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Replace the real runs, and list the names of their state folders."""
     names: list[str] = []
 
-    def run_live(scenario, folder, options, say, progress):
+    def run_live(scenario, folder, options, say, progress, shown_failures):
         names.append(folder.name)
         return posing(options.kind)
 
@@ -239,7 +239,7 @@ def test_the_refusal_of_each_column_starts_on_its_own_line():
 
 
 def test_ctrl_c_reports_the_finished_runs_and_no_verdict(played, capsys, monkeypatch):
-    def run_live(scenario, folder, options, say, progress):
+    def run_live(scenario, folder, options, say, progress, shown_failures):
         if options.kind == "docker":
             raise KeyboardInterrupt
         return posing()
