@@ -215,7 +215,7 @@ def test_a_refused_column_is_left_out(played, capsys, monkeypatch):
 
 
 def test_validation_is_refused_if_no_swarm_starts(played, capsys, monkeypatch):
-    def refuse(*arguments, progress):
+    def refuse(*arguments, **options):
         raise Unavailable("no engine")
 
     monkeypatch.setattr(session, "run_live", refuse)
@@ -224,7 +224,7 @@ def test_validation_is_refused_if_no_swarm_starts(played, capsys, monkeypatch):
 
 
 def test_a_failed_image_build_is_attempted_and_reported_once(played, capsys, monkeypatch):
-    def refuse(scenario, folder, options, say, progress):
+    def refuse(scenario, folder, options, say, progress, shown_failures):
         played.append(options.kind)
         raise ImageBuildFailed("it can't be built\nno space left")
 
