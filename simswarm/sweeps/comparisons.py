@@ -49,7 +49,9 @@ def describe_passing_values(rows: Sequence[Row], paths: Sequence[str]) -> str | 
             gaps.append(f"{path}={join_names(untested, 'or')}")
     parts = [f"every run passes with {'; also with '.join(answers)}"] if answers else []
     if gaps:
-        parts.append(f"no failure, but not every seed and setting was run, with {join_names(gaps)}")
+        parts.append(
+            f"no failure, but not every seed and setting was run, with {'; also with '.join(gaps)}"
+        )
     if not parts and any(row["verdict"] == "fail" for row in others):
         return "no single value is enough for every run to pass"
     return "; ".join(parts) or None
