@@ -52,9 +52,7 @@ def describe_passing_values(rows: Sequence[Row], paths: Sequence[str]) -> str | 
         parts.append(
             f"no failure, but not every seed and setting was run, with {'; also with '.join(gaps)}"
         )
-    if not parts and any(row["verdict"] == "fail" for row in others):
-        return "no single value is enough for every run to pass"
-    return "; ".join(parts) or None
+    return "; ".join(parts) or "no single value is enough for every run to pass"
 
 
 def describe_undecided_runs(rows: Sequence[Row]) -> list[str]:
