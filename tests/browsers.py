@@ -22,13 +22,18 @@ def find_chromium() -> str | None:
     return next(filter(None, map(shutil.which, BROWSERS)), None)
 
 
+def skip_without_browser(package: str) -> None:
+    """Skip the test, or fail it if a browser is required."""
+    end = pytest.fail if os.environ.get("SIMSWARM_REQUIRE_BROWSER") else pytest.skip
+    end(f"no browser: install {package}")
+
+
 @contextmanager
 def open_chromium() -> Iterator[Browser]:
     """Launch Chromium. If it is missing, skip the test, unless a browser is required."""
     path = find_chromium()
     if path is None:
-        end = pytest.fail if os.environ.get("SIMSWARM_REQUIRE_BROWSER") else pytest.skip
-        end("no browser: install chromium")
+        skip_without_browser("chromium")
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=path, args=NO_GPU)
 

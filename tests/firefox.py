@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
-import os
 import shutil
 import socket
 import subprocess
 import time
 from contextlib import contextmanager
 
-import pytest
+from tests.browsers import skip_without_browser
 
 TIMEOUT_SECONDS = 120
 ENTER = "\ue007"
@@ -74,8 +73,7 @@ def open_firefox(profile):
     """Launch Firefox. If it is missing, skip the test, unless a browser is required."""
     path = shutil.which("firefox-esr") or shutil.which("firefox")
     if path is None:
-        end = pytest.fail if os.environ.get("SIMSWARM_REQUIRE_BROWSER") else pytest.skip
-        end("no Firefox: install firefox-esr")
+        skip_without_browser("firefox-esr")
     (profile / "user.js").write_text('user_pref("marionette.port", 0);\n')
     port_file = profile / "MarionetteActivePort"
     command = [path, "--headless", "--marionette", "--no-remote", "--profile", profile]

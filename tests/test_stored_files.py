@@ -169,3 +169,18 @@ def test_a_new_counterexample_states_its_version_in_a_key(tmp_path, monkeypatch)
         digest = simswarm.run(path).digest
         path.write_text("# Found by simswarm 0.3.0 at seed 1\n" + re.sub("(?m)^#.*\n", "", text))
         assert simswarm.run(path).digest == digest
+
+
+def test_a_repeated_hunt_keeps_a_counterexample_that_was_edited(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def hunt():
+        return Path(json.loads(call("hunt --mutant R02 --jobs 1 --format json")[1])["file"])
+
+    first = hunt()
+    assert hunt() == first
+    assert list(first.parent.glob("*.yaml")) == [first]
+    edited = first.read_text() + "# my note\n"
+    first.write_text(edited)
+    assert simswarm.run(hunt()).verdict == "fail"
+    assert first.read_text() == edited

@@ -6,7 +6,7 @@ search is started in `cli/hunt.py`, and shrinking is implemented in `hunt/shrink
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,7 +15,7 @@ from simswarm.cli import show
 from simswarm.cli.progress import show_spinner
 from simswarm.cli.state import print_detail, put
 from simswarm.cli.strategy import format_strategy_option
-from simswarm.files.userfiles import OptionalOutput, write_file
+from simswarm.files.userfiles import OptionalOutput, open_file, protecting_inputs, write_file
 from simswarm.printable import escape_for_single_line
 from simswarm.quoting import format_path
 from simswarm.swarm.base.words import plural
@@ -31,12 +31,10 @@ HEADER_START = "Found by simswarm"
 @contextmanager
 def track_shrinking_progress(path: Path) -> Iterator[OnText]:
     """Yield a callback that saves the smallest counterexample so far and shows the progress."""
-    from simswarm.scenario.recorded_digest import add_model_version
 
     def save(text: str, runs: int) -> None:
         with OptionalOutput("the counterexample"):
-            header = f"# {HEADER_START}; shrinking has not finished.\n"
-            write_file(path, header + add_model_version(text))
+            write_file(path, _format_unfinished_file(text))
         entries = text.count("\n- ") + text.count("\n  - ")
         remaining = plural(entries, "list entry", "list entries")
         report(f"shrinking: {remaining} (faults, events, …) left after {plural(runs, 'run')}")
@@ -93,12 +91,29 @@ def list_caveats(counterexample: Counterexample) -> list[str]:
     return caveats
 
 
+def _format_file(counterexample: Counterexample, path: Path) -> str:
+    return format_header_comment(counterexample, format_path(path)) + counterexample.text
+
+
+def _format_unfinished_file(text: str) -> str:
+    from simswarm.scenario.recorded_digest import add_model_version
+
+    return f"# {HEADER_START}; shrinking has not finished.\n{add_model_version(text)}"
+
+
+def is_unedited(path: Path, results: Iterable[Counterexample], steps: Iterable[str]) -> bool:
+    """Return True if a file is exactly one of these results, or one of the steps of shrinking."""
+    texts = [*(_format_file(item, path) for item in results), *map(_format_unfinished_file, steps)]
+    contents = {text.encode() for text in texts}
+    # The nested block keeps this read from making the file a protected input of the command.
+    with protecting_inputs(), open_file(path) as file:
+        return file.read(max(map(len, contents)) + 1) in contents
+
+
 def save_counterexample(counterexample: Counterexample, path: Path) -> Path | None:
     """Write a counterexample to `path`, and return the path, or None if it can't be saved."""
     with OptionalOutput("the counterexample"):
-        write_file(
-            path, format_header_comment(counterexample, format_path(path)) + counterexample.text
-        )
+        write_file(path, _format_file(counterexample, path))
         return path
     return None
 

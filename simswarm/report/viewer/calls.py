@@ -75,7 +75,7 @@ Slot: TypeAlias = Box | tuple[int, int]
 
 
 def build_call_graph(
-    scenario: Scenario, records: Sequence[TraceRecord], moments: Iterable[Instant] = ()
+    scenario: Scenario, records: Iterable[TraceRecord], moments: Iterable[Instant] = ()
 ) -> dict[str, object] | None:
     """Return the data from which the page draws the call graph, or None if there are no calls.
 

@@ -1,4 +1,4 @@
-"""Adds the times at which a run went wrong to a result from before 0.5.0, which lacks them."""
+"""Estimates when a run went wrong, for a result from before 0.5.0, which doesn't say so."""
 
 from __future__ import annotations
 
