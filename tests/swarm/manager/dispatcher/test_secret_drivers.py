@@ -7,7 +7,7 @@ import pytest
 from simswarm.swarm.base.engine import CallSecretDriver, Done, EngineOutcome, Failed, SecretPayload
 from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.base.time import SECOND
-from simswarm.swarm.model.objects import Secret, TaskState
+from simswarm.swarm.model.objects import NodeState, Secret, TaskState
 from simswarm.swarm.model.secrets_configs import SecretOrConfigSpec
 from simswarm.swarm.wire.dispatcher import (
     Assignments,
@@ -115,6 +115,14 @@ def test_a_response_for_an_earlier_session_changes_nothing():
     assert sent(harness) == []
     answer(harness, provided(b"new"))
     assert sent(harness) == ["s1=new", "t1"]
+
+
+def test_a_response_for_an_expired_session_sends_nothing():
+    harness = opened(build_task_with_secrets("t1", ASSIGNED, "s1"))
+    harness.run(20 * SECOND)
+    assert harness.node("w1").status.state is NodeState.DOWN
+    answer(harness, provided())
+    assert sent(harness) == []
 
 
 def test_a_former_leader_abandons_its_driver_calls():
