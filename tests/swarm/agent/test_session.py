@@ -178,7 +178,7 @@ def test_last_session_id_is_offered_again():
     assert stage.take() == [OpenSession("n1", "s1", NodeDescription("w1"))]
 
 
-def test_agt01_refusal_ends_the_session():
+def test_agt01_refusal_ends_the_session_and_another_is_opened():
     stage = Stage()
     stage.hear(SessionRefused("", "unavailable", "no leader"))
     assert stage.session.phase is Phase.WAITING
@@ -189,6 +189,11 @@ def test_agt01_refusal_ends_the_session():
     stage.hear(SessionRefused("s1", "invalid argument", "session invalid"))
     assert stage.session.phase is Phase.WAITING
     assert stage.lost == 1
+    stage.take()
+    stage.fire()
+    assert [type(message) for message in stage.take()] == [OpenSession]
+    stage.register("s2")
+    assert stage.take() == [Heartbeat("n1", "s2"), OpenAssignments("n1", "s2")]
 
 
 def test_report_on_an_unknown_task_counts_as_delivered_and_others_end_the_session():

@@ -287,6 +287,26 @@ def test_tasks_continue_without_any_manager():
     assert worker.status().state == S.RUNNING
 
 
+def test_agt01_an_agent_that_leaves_stops_cleanly():
+    worker = WorkerHarness().start()
+    worker.assign(INCREMENTAL, build_task())
+    worker.complete_all_commands()
+    worker.accept_all()
+    worker.take()
+    worker.agent.leave()
+    worker.step()
+    assert not worker.agent.has_left, "its container is still running"
+    worker.complete_all_commands()
+    worker.complete_writes()
+    assert worker.agent.has_left
+    assert (worker.containers, worker.timers) == ({}, {})
+
+    worker.deliver(SessionMessage("s2", Node("n1", NodeSpec(name="w1")), ()))
+    worker.assign(COMPLETE, build_task("t2"))
+    assert not worker.agent.is_registered
+    assert (worker.commands, worker.take()) == ({}, [])
+
+
 # ── a crash at every write ───────────────────────────────────────────────────────────────────
 
 
