@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from simswarm.runner.progress.waiting import get_duration_upper_bound
 from simswarm.runner.state.committed import ServiceFacts
 from simswarm.runner.verdict.hints.failure import Failure
-from simswarm.runner.verdict.hints.wording import Order, Statement
+from simswarm.runner.verdict.hints.wording import Order, Statement, format_way_out
 from simswarm.scenario.model import Scenario
 from simswarm.swarm.base.time import SECOND, Duration, format_duration
 from simswarm.swarm.base.trace.committed import UpdateStateChanged
@@ -41,7 +41,7 @@ def advise_on_missing_rollbacks(failure: Failure) -> Iterator[Statement]:
             yield Order(f"To roll back instead, set {keys} under `deploy` of ", name, ".")
         else:
             yield f"{cause} Rolling back is unsafe: the old version might damage the new data."
-            yield "No setting helps; only a corrected release would."
+            yield format_way_out("a corrected release")
 
 
 def _find_needed_monitor(service: ServiceFacts, scenario: Scenario) -> Duration | None:

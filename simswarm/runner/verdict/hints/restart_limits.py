@@ -11,6 +11,7 @@ from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.wording import (
     Order,
     Statement,
+    format_way_out,
     postpone_task_change,
     refer_to_audit,
 )
@@ -44,7 +45,7 @@ def advise_on_restart_limits(failure: Failure) -> Iterator[Statement]:
         limit = f"`restart_policy.max_attempts` ({policy.max_attempts})"
         yield f"Swarm has given up on a task of {name}, which reached {limit}."
         if exits:
-            yield "No setting helps; only a program that keeps running would."
+            yield format_way_out("a program that keeps running")
             continue
         yield "Without that limit, Swarm keeps trying until the cause of the failures is gone."
         if failure.may_leave_data(service):
