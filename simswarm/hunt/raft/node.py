@@ -65,8 +65,8 @@ from simswarm.swarm.raft import (
 from simswarm.swarm.raft.membership import ChangeKind, ConfChange, decode_change, member_ids
 from simswarm.swarm.raft.membership import change as changed
 from simswarm.swarm.raft.messages import Membership
-from simswarm.swarm.raftmember.consensus import REMOVED, Consensus, GroupSettings
-from simswarm.swarm.raftmember.group import Capture
+from simswarm.swarm.raftmember.consensus import REMOVED, Consensus
+from simswarm.swarm.raftmember.group import Capture, GroupSettings
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import TransportMessage
 

@@ -52,7 +52,8 @@ from simswarm.swarm.raft import (
     SoftState,
     Term,
 )
-from simswarm.swarm.raftmember.consensus import Capture, Consensus, GroupSettings
+from simswarm.swarm.raftmember.consensus import Consensus
+from simswarm.swarm.raftmember.group import Capture, GroupSettings
 from simswarm.swarm.store import ObjectChange, Store
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.codec import DECODE_ERRORS, Proposal

@@ -28,8 +28,8 @@ from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import SECOND, Now
 from simswarm.swarm.model.config import Member
 from simswarm.swarm.raft import Entry, EntryKind, RaftConfig, ReadState, SoftState
-from simswarm.swarm.raftmember.consensus import REMOVED, Consensus, GroupSettings
-from simswarm.swarm.raftmember.group import Capture
+from simswarm.swarm.raftmember.consensus import REMOVED, Consensus
+from simswarm.swarm.raftmember.group import Capture, GroupSettings
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.consensus import TransportMessage
 
