@@ -24,7 +24,7 @@ from simswarm.docker.units import format_api_timestamp
 from simswarm.docker.values import parse_size
 from simswarm.swarm.base.engine import HealthCheck
 from simswarm.swarm.base.json_types import JsonObject
-from simswarm.swarm.base.values import replace
+from simswarm.swarm.base.values import replace, select_by_prefix
 from simswarm.swarm.model.networks import Attachment, NetworkReference
 from simswarm.swarm.model.objects import (
     STATE_NAMES,
@@ -222,18 +222,13 @@ def _container_to_json(container: ContainerSpec) -> JsonObject:
 def mount_to_json(mount: Mount) -> JsonObject:
     """Convert a mount to API JSON. The option names are those of `values.parse_mount`."""
     options = dict(mount.options)
-
-    def get_options_with_prefix(prefix: str) -> dict[str, str]:
-        pairs = options.items()
-        return {key.removeprefix(prefix): value for key, value in pairs if key.startswith(prefix)}
-
     result = {"Type": mount.kind, **omit_empty(Source=mount.source, Target=mount.target)}
     result |= omit_empty(ReadOnly=mount.read_only, Consistency=options.get("consistency"))
     propagation = options.get("bind.propagation")
     nonrecursive = options.get("bind.nonrecursive")
     driver = omit_empty(
         Name=mount.driver or options.get("driver", ""),
-        Options=get_options_with_prefix("driver_opts."),
+        Options=select_by_prefix(mount.options, "driver_opts."),
     )
     if propagation or nonrecursive:
         result["BindOptions"] = omit_empty(
@@ -241,7 +236,7 @@ def mount_to_json(mount: Mount) -> JsonObject:
         )
     volume = omit_empty(
         NoCopy=bool(options.get("volume.nocopy")),
-        Labels=get_options_with_prefix("labels."),
+        Labels=select_by_prefix(mount.options, "labels."),
         Subpath=options.get("volume.subpath"),
         DriverConfig=driver,
     )

@@ -45,3 +45,8 @@ def label(pairs: Labels, key: str) -> str | None:
         if name == key:
             return value
     return None
+
+
+def select_by_prefix(pairs: Labels, prefix: str) -> dict[str, str]:
+    """Return the pairs whose keys start with `prefix`, and remove that prefix from the keys."""
+    return {key.removeprefix(prefix): value for key, value in pairs if key.startswith(prefix)}

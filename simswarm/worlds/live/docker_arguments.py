@@ -12,6 +12,7 @@ from simswarm.swarm.base.engine import (
     ContainerOptions,
     HealthCheck,
 )
+from simswarm.swarm.base.values import select_by_prefix
 
 
 def build_host_options(options: ContainerOptions) -> dict[str, Any]:
@@ -42,14 +43,6 @@ def build_host_options(options: ContainerOptions) -> dict[str, Any]:
 def mount(spec: ContainerMount) -> dict[str, Any]:
     """Convert a mount to its Engine API representation."""
     options = dict(spec.options)
-
-    def options_with_prefix(prefix: str) -> dict[str, str]:
-        return {
-            key.removeprefix(prefix): value
-            for key, value in options.items()
-            if key.startswith(prefix)
-        }
-
     return _drop_empty_values(
         Type=spec.kind,
         Source=spec.source,
@@ -60,10 +53,10 @@ def mount(spec: ContainerMount) -> dict[str, Any]:
         ),
         VolumeOptions=_drop_empty_values(
             NoCopy="volume.nocopy" in options,
-            Labels=options_with_prefix("labels."),
+            Labels=select_by_prefix(spec.options, "labels."),
             Subpath=options.get("volume.subpath"),
             DriverConfig=_drop_empty_values(
-                Name=options.get("driver"), Options=options_with_prefix("driver_opts.")
+                Name=options.get("driver"), Options=select_by_prefix(spec.options, "driver_opts.")
             ),
         ),
         TmpfsOptions=_drop_empty_values(

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from simswarm.swarm.base.engine import ContainerMount
 from simswarm.swarm.base.time import Instant
+from simswarm.swarm.base.values import select_by_prefix
 from simswarm.worlds.sim.machine.containers import Container
 
 ANONYMOUS_LABEL = "com.docker.volume.anonymous"
@@ -45,13 +46,9 @@ def get_mounted_volumes(container: Container) -> dict[str, ContainerMount]:
 
 def build_implicit_volume(name: str, mount: ContainerMount, at: Instant) -> LocalVolume:
     """Build the volume that a mount creates implicitly if it doesn't exist on the node."""
-
-    def options_with_prefix(prefix: str) -> dict[str, str]:
-        options = mount.options
-        return {key.removeprefix(prefix): value for key, value in options if key.startswith(prefix)}
-
-    labels = options_with_prefix("labels.") | ({} if mount.source else {ANONYMOUS_LABEL: ""})
+    labels = select_by_prefix(mount.options, "labels.")
+    if not mount.source:
+        labels[ANONYMOUS_LABEL] = ""
     driver = dict(mount.options).get("driver") or "local"
-    return LocalVolume(
-        name, at, driver, labels or None, options_with_prefix("driver_opts.") or None
-    )
+    options = select_by_prefix(mount.options, "driver_opts.")
+    return LocalVolume(name, at, driver, labels or None, options or None)

@@ -16,7 +16,7 @@ from posixpath import normpath
 from typing import NamedTuple
 
 from simswarm.swarm.base.engine import ContainerConfig, ContainerMount
-from simswarm.swarm.base.values import label
+from simswarm.swarm.base.values import label, select_by_prefix
 from simswarm.worlds.sim.machine.checks.machine import Machine
 from simswarm.worlds.sim.machine.checks.refusal import (
     CANNOT_START,
@@ -200,9 +200,7 @@ def _has_volume_driver_config(mount: ContainerMount) -> bool:
 
 
 def _get_driver_options(mount: ContainerMount) -> dict[str, str]:
-    return {
-        key.removeprefix(_OPTION): value for key, value in mount.options if key.startswith(_OPTION)
-    }
+    return select_by_prefix(mount.options, _OPTION)
 
 
 def _get_volume_path(mount: ContainerMount) -> str:
