@@ -13,20 +13,26 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from tools.benchmarks import raft_core
+from tools.benchmarks import deployment, raft_core
 from tools.benchmarks.cluster import CASES
 from tools.benchmarks.machine import describe, pin
 from tools.benchmarks.report import Report
 from tools.benchmarks.running import ROOT, rounds
 from tools.origin import written_by
 
-NAMES = ("raft-core", *(case.name for case in CASES))
+NAMES = ("deployments", "raft-core", *(case.name for case in CASES))
 ROUNDS = 3
 
 
 def measure(names: Sequence[str], count: int, origin: str, *, tiny: bool = False) -> Report:
     """Run the named benchmarks."""
-    report = Report({**describe(), "pinned": pin()}, count, origin)
+    report = Report(describe(), count, origin)
+    if "deployments" in names:
+        for size in deployment.SIZES[:1] if tiny else deployment.SIZES:
+            _log(f"deployment of {size} services")
+            report.add_deployment(size, [deployment.time_commands(size) for _ in range(count)])
+    # A child process inherits the pinning, and a deployment's commands need every core.
+    report.machine = {**report.machine, "pinned": pin()}
     if "raft-core" in names:
         _log("raft-core")
         report.parts["raft-core"] = raft_core.measure(3)

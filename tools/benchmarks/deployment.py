@@ -5,6 +5,8 @@
 Generates deployments of 30 and 60 services on six nodes, and prints the CPU time of `init` and one
 seed of its scenario. The exit code is 1 if the cost for each service grows by more than a quarter.
 The sizes, and the checkout in `DIRECTORY`, take turns in new processes.
+
+`python -m tools.benchmarks deployments` times each command separately, also a pass and an audit.
 """
 
 from __future__ import annotations
@@ -14,84 +16,73 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
-from itertools import chain, count, islice
+from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
+from time import perf_counter
+from typing import NamedTuple
 
-from simswarm.swarm.base.json_types import JsonObject
 from tools.benchmarks.audit import get_child_cpu_seconds
+from tools.benchmarks.deployment_stack import build_stack
 
 ROOT = Path(__file__).parents[2]
 MAX_GROWTH = 1.25
 """The limit on the cost for each service of the large deployment, relative to the small one."""
-COMMANDS = ("init stack.yml", "run scenario.yaml --seed 1")
-PROXY: JsonObject = {
-    "image": "traefik:v3.6",
-    "command": ["--providers.swarm", "--providers.swarm.exposedbydefault=false"],
-    "ports": ["80:80"],
-    "volumes": ["/var/run/docker.sock:/var/run/docker.sock:ro"],
-    "deploy": {"mode": "global", "placement": {"constraints": ["node.role == manager"]}},
-}
+SIZES = (3, 10, 30)
+"""The numbers of services in `results/benchmarks.md`."""
 
 
-def build_stack(size: int) -> JsonObject:
-    """Return a stack of `size` services: Traefik, and applications of five services behind it."""
-    applications = chain.from_iterable(map(_build_application, count(1)))
-    services = {"proxy": PROXY, **dict(islice(applications, size - 1))}
-    volumes = {name: None for name in services if name.startswith("db")}
-    return {"services": services, "volumes": volumes}
+class Command(NamedTuple):
+    """A command line, and the exit codes with which it has done all the work to be measured."""
+
+    title: str
+    line: str
+    exit_codes: tuple[int, ...]
 
 
-def _build_application(number: int) -> Iterator[tuple[str, JsonObject]]:
-    """Yield the services of an application, each after those that it calls."""
-    database, cache, api, web = (f"{role}{number}" for role in ("db", "cache", "api", "web"))
-    storage = {"DB_HOST": database, "REDIS_HOST": cache}
-    yield (
-        database,
-        {
-            "image": "postgres:17",
-            "environment": {"POSTGRES_HOST_AUTH_METHOD": "trust"},
-            "volumes": [f"{database}:/var/lib/postgresql/data"],
-            "deploy": {"placement": {"constraints": ["node.labels.data == true"]}},
-        },
+class Cost(NamedTuple):
+    """The seconds of a command's process, including the start of Python."""
+
+    elapsed: float
+    cpu: float
+
+
+INIT = Command("init", "init stack.yml", (0,))
+ONE_SEED = Command("one seed", "run scenario.yaml --seed 1", (0, 1))
+# A failure would skip the remaining seeds.
+PASS = Command("a pass", "run scenario.yaml", (0,))
+AUDIT = Command("audit", "audit stack.yml", (0, 1))
+COMMANDS = (INIT, ONE_SEED, PASS, AUDIT)
+
+
+def time_commands(
+    size: int, commands: Sequence[Command] = COMMANDS, checkout: Path = ROOT
+) -> list[Cost]:
+    """Run commands in turn on a new deployment, with the package of a checkout."""
+    with TemporaryDirectory() as directory:
+        Path(directory, "stack.yml").write_text(json.dumps(build_stack(size)), encoding="utf-8")
+        return [_time_command(command, directory, checkout) for command in commands]
+
+
+def _time_command(command: Command, directory: str, checkout: Path) -> Cost:
+    before = Cost(perf_counter(), get_child_cpu_seconds())
+    done = subprocess.run(
+        [sys.executable, "-m", "simswarm", *command.line.split()],
+        cwd=directory,
+        env=os.environ | {"PYTHONPATH": str(checkout.resolve())},
+        capture_output=True,
+        text=True,
     )
-    yield cache, {"image": "redis:7"}
-    yield api, _build_site(api, storage)
-    yield web, _build_site(web, {"API_URL": f"http://{api}:8080"})
-    yield f"worker{number}", {"image": "example/worker:1", "environment": storage}
-
-
-def _build_site(name: str, environment: JsonObject) -> JsonObject:
-    labels = [
-        "traefik.enable=true",
-        f"traefik.http.routers.{name}.rule=Host(`{name}.example.com`)",
-        f"traefik.http.services.{name}.loadbalancer.server.port=8080",
-    ]
-    return {
-        "image": f"example/{name}:1",
-        "environment": environment,
-        "deploy": {"replicas": 2, "labels": labels},
-    }
+    if done.returncode not in command.exit_codes:
+        output = done.stdout + done.stderr
+        raise SystemExit(f"'{command.line}' ended with code {done.returncode}:\n{output}")
+    return Cost(perf_counter() - before.elapsed, get_child_cpu_seconds() - before.cpu)
 
 
 def measure(size: int, checkout: Path) -> float:
     """Return the CPU seconds of a deployment's first run with the package of a checkout."""
-    before = get_child_cpu_seconds()
-    with TemporaryDirectory() as directory:
-        Path(directory, "stack.yml").write_text(json.dumps(build_stack(size)), encoding="utf-8")
-        for command in COMMANDS:
-            done = subprocess.run(
-                [sys.executable, "-m", "simswarm", *command.split()],
-                cwd=directory,
-                env=os.environ | {"PYTHONPATH": str(checkout.resolve())},
-                capture_output=True,
-                text=True,
-            )
-            if done.returncode not in (0, 1):  # Only a pass and a failure are complete results.
-                raise SystemExit(f"'{command}' ended with code {done.returncode}:\n{done.stderr}")
-    return get_child_cpu_seconds() - before
+    return sum(cost.cpu for cost in time_commands(size, (INIT, ONE_SEED), checkout))
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -9,9 +9,16 @@ from statistics import median
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.words import plural
 from tools.benchmarks.cluster import CASES, Case, Figures
+from tools.benchmarks.deployment import COMMANDS, Cost
 
 PAIRS = (("idle-5-bare", "idle-5"), ("writes-25-bare", "writes-25"))
 """Cases without invariants, and the same with them."""
+DEPLOYMENT_METHOD = (
+    "A generated stack has Traefik, and sites with databases and caches, on six nodes. `init` "
+    "writes its scenario, which crashes one node at a time; a pass needs five seeds. Each cell has "
+    "the elapsed seconds of the whole command on all cores, and its CPU seconds in parentheses. "
+    "Only the other benchmarks are pinned to a core."
+)
 
 
 @dataclass
@@ -22,10 +29,22 @@ class Report:
     rounds: int
     origin: str
     """The command and the commit, from `written_by`."""
+    deployments: list[JsonObject] = field(default_factory=list)
     swarms: list[JsonObject] = field(default_factory=list)
     ratios: list[JsonObject] = field(default_factory=list)
     parts: dict[str, JsonObject] = field(default_factory=dict)
     """The results of single components, such as `raft-core`, by name."""
+
+    def add_deployment(self, size: int, rounds: Sequence[Sequence[Cost]]) -> None:
+        """Add the median cost of each command for a deployment of `size` services."""
+        commands = {
+            command.title: {
+                "elapsed_seconds": round(median(cost.elapsed for cost in costs), 2),
+                "cpu_seconds": round(median(cost.cpu for cost in costs), 2),
+            }
+            for command, *costs in zip(COMMANDS, *rounds, strict=True)
+        }
+        self.deployments.append({"services": size, "commands": commands})
 
     def add_swarm(self, case: Case, figures: Sequence[Figures]) -> None:
         """Add the measurements of a case."""
@@ -46,6 +65,7 @@ class Report:
             "origin": self.origin,
             "machine": dict(self.machine),
             "rounds": self.rounds,
+            "deployments": self.deployments,
             "swarms": self.swarms,
             "ratios": self.ratios,
             "parts": self.parts,
@@ -56,13 +76,15 @@ class Report:
         sections = [
             "# Benchmarks",
             f"{self.origin}. {_sentence(self.machine)}",
-            f"Times are CPU time, the median of {plural(self.rounds, 'round')}. The load is the "
+            f"Times are the median of {plural(self.rounds, 'round')}. The load is the "
             "number of runnable processes at the start: if it is above the number of "
             "cores, all rates are too low. `tools/benchmarks/README.md` describes the cases.",
         ]
         measured = {row["name"] for row in self.swarms}
         if left_out := [f"`{case.name}`" for case in CASES if case.name not in measured]:
             sections += [f"Not measured: {', '.join(left_out)}."]
+        if self.deployments:
+            sections += ["## A deployment", DEPLOYMENT_METHOD, _deployment_table(self.deployments)]
         if self.swarms:
             sections += ["## Swarms, with digest and invariants on", _swarm_table(self.swarms)]
         if any(row["targets"] for row in self.swarms):
@@ -149,6 +171,15 @@ def _format_speed(row: JsonObject) -> str:
     """Return the median of the simulated seconds per CPU second, and the range of the rounds."""
     lowest, highest = _round_figure(min(row["spread"])), _round_figure(max(row["spread"]))
     return f"{_round_figure(row['simulated_seconds_per_cpu_second'])} ({lowest} to {highest})"
+
+
+def _deployment_table(rows: Sequence[JsonObject]) -> str:
+    head = ("services", *(command.title for command in COMMANDS))
+    cell = "{elapsed_seconds:.1f} ({cpu_seconds:.1f})"
+    return _table(
+        head,
+        [(str(row["services"]), *map(cell.format_map, row["commands"].values())) for row in rows],
+    )
 
 
 def _swarm_table(rows: Sequence[JsonObject]) -> str:
