@@ -63,7 +63,14 @@ def select_headlines(lines: Sequence[Line], records: Iterable[TraceRecord]) -> l
     times = [line.t for line in lines]
     events = (record for record in records if isinstance(record, EventFired))
     first = {bisect_left(times, event.t_ns) for event in events if not event.undone}
-    return [line for index, line in enumerate(lines) if line.alarm or index in first]
+    headlines: list[Line] = []
+    for index, line in enumerate(lines):
+        if line.alarm and not (headlines and headlines[-1].t == line.t):
+            # Without its time, the alarm would seem to follow from the line above it.
+            headlines.append(replace(line, is_timed=True))
+        elif line.alarm or index in first:
+            headlines.append(line)
+    return headlines
 
 
 def _group_lines(

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from simswarm.cli.app import run
-from simswarm.report.story.condensing import condense_story
+from simswarm.report.story.condensing import condense_story, select_headlines
 from simswarm.report.story.lines import (
     FlowFailure,
     FlowRecovery,
@@ -111,3 +111,18 @@ def test_only_a_verbose_report_has_the_details(is_verbose, tmp_path, monkeypatch
         assert (summary in output) is not is_verbose
     assert "a.1 fails on w1: task: non-zero exit (3)" in output
     assert "FAIL  impossible" in output
+
+
+def test_an_alarm_in_the_outline_has_its_time_if_its_cause_is_left_out():
+    lines = [
+        Line(SECOND, "m1 loses power"),
+        Line(SECOND, "no leader", alarm=True),
+        Line(9 * SECOND, "m2 steps down"),
+        Line(9 * SECOND, "no leader again", alarm=True),
+    ]
+    event = EventFired(t_ns=SECOND, id=None, action="", targets=(), text="")
+    assert [(line.text, line.is_timed) for line in select_headlines(lines, [event])] == [
+        ("m1 loses power", False),
+        ("no leader", False),
+        ("no leader again", True),
+    ]
