@@ -1,4 +1,4 @@
-"""Explains a flow of which no request has ever succeeded."""
+"""Explains the requests that fail without any fault, because of a mistake in the stack."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.wording import list_briefly
 from simswarm.scenario.loading.applications import COMMON_NETWORK_HINT
 from simswarm.scenario.loading.networks import explain_unreachable_service
-from simswarm.scenario.loading.traefik import list_traefik_mistakes
+from simswarm.scenario.loading.traefik import TraefikMistake, list_traefik_mistakes
 from simswarm.scenario.model import Flow
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.swarm.base.trace.traffic import RequestFailed
 
 
 def advise_on_broken_flows(failure: Failure) -> Iterator[str]:
-    """Yield the reason for each such flow that has made an expectation fail."""
+    """Yield the reason for each flow that never worked, if it has made an expectation fail."""
     requests: defaultdict[str, list[RequestFailed]] = defaultdict(list)
     for request in chain.from_iterable(failure.requests.values()):
         if not failure.has_worked(request.flow):
@@ -33,6 +33,22 @@ def advise_on_broken_flows(failure: Failure) -> Iterator[str]:
         flows[next(_list_warnings(flow, caller, callee, failure), cause)].append(repr(name))
     for reason, names in flows.items():
         yield f"No request of {list_briefly(names)} ever succeeded: {reason}."
+
+
+def advise_on_unreliable_routes(failure: Failure) -> Iterator[str]:
+    """Yield each mistake for which Traefik reaches a service that lost requests only at times."""
+    calls = {(cause.caller, cause.callee) for _, cause in failure.losses}
+    if not calls:
+        return
+    services = failure.run.simulation.inferred.services
+    by_remedy: defaultdict[str, list[TraefikMistake]] = defaultdict(list)
+    for mistake in list_traefik_mistakes(services, failure.run.scenario):
+        proxy = mistake.failing_proxy
+        if proxy is not None and (proxy.name, mistake.service.name) in calls:
+            by_remedy[mistake.hint].append(mistake)
+    for remedy, mistakes in by_remedy.items():
+        names = list_briefly(dict.fromkeys(mistake.service.name for mistake in mistakes))
+        yield f"Requests to {names} fail even without a fault: {mistakes[0].message}; {remedy}."
 
 
 def _list_warnings(
