@@ -122,6 +122,12 @@ def do_step(tab):
     done.nth(count).wait_for()
 
 
+def wait_until_stored(tab, text):
+    """Wait for a snapshot that contains a text. The page stores its session only once a second."""
+    while text not in tab.evaluate("Object.values(sessionStorage).join()"):
+        tab.wait_for_timeout(100)
+
+
 def enter(tab, line):
     prompt = tab.locator(".console:visible textarea")
     prompt.fill(line)
@@ -202,8 +208,7 @@ def test_a_reload_keeps_the_session_the_files_and_the_lesson(tab):
     do_step(tab)
     do_step(tab)
     enter(tab, "echo kept-$((6 * 7)) | tee mine.txt")
-    while "kept-42" not in tab.evaluate("Object.values(sessionStorage).join()"):
-        tab.wait_for_timeout(100)
+    wait_until_stored(tab, "kept-42")
     tab.reload()
     expect_output(tab, "the session was replayed")
     expect_output(tab, "kept-42")
@@ -336,6 +341,8 @@ def test_a_reload_during_a_run_keeps_the_files_and_does_not_run_it_again(tab):
 def test_the_address_leads_to_a_step_and_follows_the_lesson(tab, url):
     start_lesson(tab, "Read the notes")
     do_step(tab)
+    enter(tab, "echo progress-$((6 * 7))")
+    wait_until_stored(tab, "progress-42")
     tab.goto(f"{url}?lesson=failover&step=10")
     button(tab, "Start lesson").click()  # The address would discard the student's progress.
     tab.locator(".lesson-steps .done").nth(8).wait_for()
