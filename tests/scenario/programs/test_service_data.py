@@ -13,6 +13,7 @@ from simswarm.swarm.model.specs import ContainerSpec, Mount
 
 DATA = "/var/lib/postgresql/data"
 KAFKA = "apache/kafka:3.9.0"
+NATIVE_KAFKA = "apache/kafka-native:3.9.0"
 ROOT_HOME = "/root"
 AS_ROOT = {"options": replace(ContainerSpec("").options, user="0:0")}
 
@@ -44,6 +45,9 @@ AS_ROOT = {"options": replace(ContainerSpec("").options, user="0:0")}
         (KAFKA, "/tmp/kraft-combined-logs", {}, True),
         (KAFKA, "/var/lib/kafka/data", {"env": ("KAFKA_NODE_ID=1",)}, False),
         (KAFKA, "/tmp/kafka-logs", {"env": ("KAFKA_NODE_ID=1",)}, True),
+        (NATIVE_KAFKA, "/var/lib/kafka/data", {}, False),
+        (NATIVE_KAFKA, "/tmp/kafka-logs", {"env": ("KAFKA_NODE_ID=1",)}, True),
+        (NATIVE_KAFKA, "/var/lib/kafka", {"env": ("KAFKA_LOG_DIRS=/var/lib/kafka/data",)}, True),
         ("nats:2", "/data", {"args": ("-js",)}, False),
         ("nats:2", "/data", {"args": ("nats-server", "--jetstream", "-m", "8222")}, False),
         ("nats:2", "/data", {"args": ("-js",), "env": ("TMPDIR=/data",)}, True),
