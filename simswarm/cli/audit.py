@@ -42,7 +42,7 @@ from simswarm.cli.state import (
     state,
     warn,
 )
-from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides, redact_secret_options
+from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides, redact_variables
 from simswarm.files.userfiles import (
     OptionalOutput,
     check_outputs,
@@ -359,7 +359,7 @@ def _compute_stack_hash(
     from simswarm.runner.results.journal import compute_short_id
 
     paths = [identify_file(file, out) for file in (*files, on, *(env_files or ())) if file]
-    return compute_short_id({"files": paths, "variables": redact_secret_options(None, env)[1]})
+    return compute_short_id({"files": paths, "variables": redact_variables(env)})
 
 
 def _check_outputs(outputs: _Outputs) -> None:

@@ -80,7 +80,7 @@ def write_calibration(
         calibrated = calibrated_file.load_calibrated_scenario(text, path.parent, left_out, key)
         unreproduced = calibrated_file.find_unreproduced_failures(calibrated, runs)
     options = [
-        mask_setting(f"{name}={format_flow_style(left_out[name])}", key) for name in left_out
+        mask_setting(f"{name}={format_flow_style(left_out[name])}", scenario) for name in left_out
     ]
     result = CalibratedFile(path, calibration, unreproduced, options)
     write_file(path, _format_header(result, scenario.name, len(runs)) + text)

@@ -484,7 +484,7 @@ def run(
     end = None if until is None else parse_duration_option(until, "--until")
     show.print_header(scenario, scenario.seed)
     ending = [] if until is None else [f"until={until}"]  # `validate` has no --until
-    arguments = build_rerun_arguments(file, [*(set or ()), *ending], env, env_file)
+    arguments = build_rerun_arguments(file, scenario, [*(set or ()), *ending], env, env_file)
     arguments += format_strategy_option(scenario.cluster.strategy)
     stays_up = keep or folder.exists  # A cleanup that can't finish also leaves the folder.
     interruption = None

@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import InvalidUsage, as_usage_error
-from simswarm.cli.variables import build_variable_overrides, redact_secret_options
+from simswarm.cli.variables import build_variable_overrides, redact_settings, redact_variables
 from simswarm.files.userfiles import check_outputs
 from simswarm.quoting import format_path
 
 if TYPE_CHECKING:
     from simswarm.scenario.loading.stack_arguments import StackArgument
+    from simswarm.scenario.model import Scenario
 
 FILE = Annotated[
     str, typer.Argument(metavar="FILE", help="A scenario file, or the name of a built-in scenario.")
@@ -143,13 +144,15 @@ def check_run_outputs(out: Path | None, trace: Path | None) -> None:
 
 def build_rerun_arguments(
     file: str,
+    scenario: Scenario,
     set: Sequence[str] | None,
     env: Sequence[str] | None = None,
     env_files: Sequence[Path] | None = None,
     others: Mapping[str, object] = NO_OPTIONS,
 ) -> list[str]:
     """Return the arguments that repeat a run, without the values of secrets."""
-    settings, variables = redact_secret_options(set, env)
+    settings, omitted = redact_settings(set, scenario)
+    variables = [*omitted, *redact_variables(env)]
     options = {"--set": settings, "--env-file": env_files, "--env": variables, **others}
     return [format_path(file), *format_options(options)]
 
@@ -158,7 +161,7 @@ def format_variable_options(
     env: Sequence[str] | None, env_files: Sequence[Path] | None
 ) -> list[str]:
     """Return the words that repeat `--env` and `--env-file`, without the values of secrets."""
-    return format_options({"--env-file": env_files, "--env": redact_secret_options(None, env)[1]})
+    return format_options({"--env-file": env_files, "--env": redact_variables(env)})
 
 
 def format_options(values: Mapping[str, object]) -> list[str]:

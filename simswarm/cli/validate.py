@@ -159,7 +159,8 @@ def validate(
         check_calibration_output(calibrate)
     with OptionalOutput("the bundles") if out is None else nullcontext():
         make_folder(validator.folder)
-    report = _Report(validator, build_rerun_arguments(file, set, env, env_file), calibrate)
+    arguments = build_rerun_arguments(file, scenario, set, env, env_file)
+    report = _Report(validator, arguments, calibrate)
     try:
         if bundles:
             validator.read_saved_runs(opened, wanted, calibrates=calibrate is not None)

@@ -10,12 +10,14 @@ import os
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from simswarm.cli.exits import InvalidUsage
-from simswarm.cli.state import state
+
+if TYPE_CHECKING:
+    from simswarm.scenario.model import Scenario
 
 ENV = Annotated[
     list[str] | None,
@@ -68,35 +70,42 @@ def build_variable_overrides(
     return {f'env["{name}"]': flag_value for name, flag_value in values.items()}
 
 
-def redact_secret_options(
-    settings: Iterable[str] | None, assignments: Iterable[str] | None
+def redact_settings(
+    settings: Iterable[str] | None, scenario: Scenario
 ) -> tuple[list[str], list[str]]:
-    """Return the values of `--set` and `--env` with secrets removed, safe to print and save.
+    """Return the values of `--set` without secrets, and the names of the variables it omits.
 
-    A secret is reduced to `--env NAME`, which takes its value from the environment. A secret in
-    another setting is replaced by its fingerprint, which gives the same simulation.
+    A secret variable is omitted, because `--env NAME` takes its value from the environment. Any
+    other secret is replaced by its fingerprint, which gives the same simulation.
     """
     from simswarm.files.secret_values import is_secret
     from simswarm.scenario.loading.option_mask import mask_setting
     from simswarm.scenario.text.settings import split_path
 
     harmless = []
-    shown = []
+    omitted = []
     for word in settings or ():
         path, _, value = word.partition("=")
         top, *below = split_path(path)
         if top == "env" and below and is_secret(below[0], value):
-            shown.append(below[0])
+            omitted.append(below[0])
         elif top == "env" and not below:
             rest, names = _split_secrets(word)
             harmless.append(rest)
-            shown += names
+            omitted += names
         else:
-            harmless.append(mask_setting(word, state.secret_key))
-    for word in assignments or ():
-        name, _, value = word.partition("=")
-        shown.append(name if is_secret(name, value) else word)
-    return harmless, shown
+            harmless.append(mask_setting(word, scenario))
+    return harmless, omitted
+
+
+def redact_variables(assignments: Iterable[str] | None) -> list[str]:
+    """Return the values of `--env`, of which each secret one is reduced to its name."""
+    from simswarm.files.secret_values import is_secret
+
+    return [
+        word.partition("=")[0] if is_secret(*word.partition("=")[::2]) else word
+        for word in assignments or ()
+    ]
 
 
 def _split_secrets(assignment: str) -> tuple[str, list[str]]:

@@ -563,6 +563,15 @@ def test_variables_of_the_command_line_reach_stacks_and_no_secret_is_shown(cli, 
     assert "hunter2" not in newest(here).lock + json.dumps(newest(here).meta) + out + err
 
 
+def test_a_setting_that_repeats_a_password_is_neither_printed_nor_saved(cli, here):
+    named = "stack.services.web.environment={DB_PASSWORD: hunter2}"
+    repeated = "stack.services.web.command=serve -a hunter2"
+    code, out, err = cli("run", "tiny.yaml", "--seed", "1", "--set", named, "--set", repeated)
+    assert code == 0
+    assert "serve -a hidden-" in out + err
+    assert "hunter2" not in newest(here).lock + json.dumps(newest(here).meta) + out + err
+
+
 def test_no_secret_is_kept_if_all_variables_are_set_at_once(cli, here):
     code, out, err = cli("run", "tiny.yaml", "--set", "env={TAG: 1.10, API_KEY: hunter2}")
     assert code == 0

@@ -17,6 +17,7 @@ from simswarm.cli.options import build_rerun_arguments
 from simswarm.cli.outputs import identify_file
 from simswarm.cli.show import format_run_command
 from simswarm.extras import install_command
+from simswarm.scenario.loading.load import load_scenario
 from tests.paths import ROOT
 
 
@@ -65,7 +66,8 @@ def test_written_paths_have_forward_slashes(windows, monkeypatch, tmp_path):
         assert identify_file(stack, Path("out")) == "../app/stack.yml"
         assert run(["init", str(stack)]) == 0
     assert "./app/stack.yml" in Path("scenario.yaml").read_text()
-    assert build_rerun_arguments(r"a\b.yaml", [r"c=\d"]) == ["a/b.yaml", "--set", r"c=\d"]
+    arguments = build_rerun_arguments(r"a\b.yaml", load_scenario("scenario.yaml"), [r"c=\d"])
+    assert arguments == ["a/b.yaml", "--set", r"c=\d"]
 
 
 def test_a_hint_quotes_its_file(monkeypatch, tmp_path, capsys):

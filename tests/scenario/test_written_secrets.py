@@ -39,12 +39,15 @@ QUOTED = [
     "db:\n  {name}: {value}\n  port: 5432\n",
     "[db]\r\n{name} = {value}\r\n",
     "db:\n  {name}: |\n    {value}\n  port: 5432\n",
+    "passwords:\r\n  - {value}\r\n\r\n  # older\r\n  - '{value}2'\r\nport: 5432\r\n",
+    '{{"api_keys": ["{value}", "{value}2"]}}',
 ]
 WORDS = [
     "serve --{name} {value}",
     "serve -{name} {value} --fast",
     "serve -Ddb.{name}={value}",
     "{{user: me, {name}: {value}}}",
+    "tokens: [{value}, {value}2]",
     "curl -H 'Authorization: Bearer {value}' api",
     'curl -H "X-Api-Key: {value}" api',
     "post https://hooks.slack.com/services/T0/B0/{value}",
@@ -179,6 +182,7 @@ def test_the_config_of_a_command_is_masked():
         'password = {{ secret "db" }}\n',
         'PASSWORD="$(cat /run/secrets/db)"\nTOKEN=${TOKEN}\n',
         "ssl_certificate_key /etc/key.pem;\nproxy_pass http://web:80;\nserver_tokens off;\n",
+        "secrets:\n  - db_password\ntokens:\n  - name: ci\npasswords: []\n",
         'middlewares: ["auth", "gzip"]\nauth:\n  enabled: true\n',
         "serve --token-file token --no-password db --api-key --verbose\n",
     ],
@@ -250,10 +254,39 @@ def test_docker_refuses_to_change_only_the_password_of_a_config(password, failed
     ],
 )
 def test_a_masked_setting_gives_the_same_scenario(text):
-    masked = mask_setting(text, SecretKey())
+    real = load_scenario(build({}), dict([parse_setting(text)]))
+    masked = mask_setting(text, real)
     assert "tulip" not in masked
-    real, repeated = (load_scenario(build({}), dict([parse_setting(t)])) for t in (text, masked))
-    assert real.services == repeated.services
+    assert load_scenario(build({}), dict([parse_setting(masked)])).services == real.services
+
+
+@given(
+    st.sampled_from(["tulipan", "tulip-7", "tulip$$7", "tulip7+x"]),
+    st.sampled_from(
+        [
+            "stack.services.web.command=cli -a {}",
+            "stack.services.web.command=[mysql, -p{}]",
+            "stack.services.web.environment.ARGS=-a {}",
+            "stack.services.web.healthcheck={{test: 'curl -u me:{} db'}}",
+            "events=[{{at: 1s, docker: service update --health-cmd 'cli -a {}' web}}]",
+            "events=[{{at: 1s, update: {{service: web, command: [cli, -a, '{}']}}}}]",
+        ]
+    ),
+)
+def test_a_setting_hides_a_secret_that_has_its_name_elsewhere(password, form):
+    data = build({"environment": {"DB_PASSWORD": password}})
+    text = form.format(password if form.startswith("stack") else password.replace("$$", "$"))
+    real = load_scenario(data, dict([parse_setting(text)]))
+    masked = mask_setting(text, real)
+    assert "tulip" not in masked
+    repeated = load_scenario(data, dict([parse_setting(masked)]))
+    assert format_locked_scenario(repeated) == format_locked_scenario(real)
+
+
+def test_a_setting_keeps_a_name_that_equals_a_password():
+    text = "stack.services.web.image=postgres"
+    data = build({"environment": {"DB_PASSWORD": "postgres"}})
+    assert mask_setting(text, load_scenario(data, dict([parse_setting(text)]))) == text
 
 
 @pytest.mark.parametrize(

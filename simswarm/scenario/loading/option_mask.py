@@ -17,6 +17,7 @@ from simswarm.files.secret_values import (
 )
 from simswarm.files.yamltext import Document
 from simswarm.scenario.grammar.forms import get_source_text
+from simswarm.scenario.loading.event_strings import list_events_with_stacks
 from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model import Event, Scenario
@@ -26,14 +27,21 @@ from simswarm.scenario.text.settings import parse_setting, split_path
 
 _NAMED_VALUES = frozenset(("env", "environment", "labels", "args", "options", "driver_opts"))
 """The keys below which the user names values. Elsewhere, `auth` may be the name of a service."""
+_SECTIONS_WITH_SERVICES = ("stack", "events")
 _COMMAND = re.compile(r"(events\.([0-9]+\.)?)?docker(\.command)?")
 _REFERENCE = re.compile(r"(?<!\$)\$[{A-Za-z_]")
 
 
-def mask_setting(text: str, key: SecretKey) -> str:
-    """Return a valid `PATH=VALUE` without secrets."""
+def mask_setting(text: str, scenario: Scenario) -> str:
+    """Return a valid `PATH=VALUE` without secrets. `scenario` was loaded with that setting."""
     path, value = parse_setting(text)
-    masked = _mask_value(tuple(map(str, split_path(path))), value, SecretMask(key))
+    keys = tuple(map(str, split_path(path)))
+    mask = SecretMask(scenario.origin.key)
+    if keys[0] in _SECTIONS_WITH_SERVICES:
+        # The setting may repeat a secret that has its name elsewhere in the scenario.
+        mask.secrets |= scenario.origin.written_secrets
+        mask.mask_all(list_events_with_stacks(scenario))
+    masked = _mask_value(keys, value, mask)
     return text if masked == value else f"{path}={format_flow_style(masked)}"
 
 
@@ -94,4 +102,7 @@ def _mask_text(path: tuple[str, ...], text: str, mask: SecretMask) -> str:
             return text.removesuffix(value) + (
                 masked.replace("$", "$$") if is_interpolated else masked
             )
-    return replace_secrets_in_line(text, mask.add_variable)
+    masked = replace_secrets_in_line(text, mask.add_variable)
+    if is_interpolated and "$" not in masked.replace("$$", ""):
+        return mask.mask_repetitions(masked.replace("$$", "$")).replace("$", "$$")
+    return mask.mask_repetitions(masked)
