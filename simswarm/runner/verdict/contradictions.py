@@ -34,6 +34,7 @@ from simswarm.scenario.programs.proxies import detect_proxy_program, find_routin
 from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.traefik.backends import PORT_LABEL_HINT
 from simswarm.swarm.base.values import replace
+from simswarm.swarm.base.words import join_names
 
 CONTAINER_PROVIDER = "providers.docker"
 """The name of the premise that Traefik sees the containers of its backends."""
@@ -63,8 +64,31 @@ def find_doubtful_assumptions(
         ):
             continue
         doubt = describe_unknown_endpoint(poller, inferred.services, scenario)
-        if doubt := doubt or _describe_missing_port(poller, inferred, reached):
+        doubt = doubt or _describe_missing_port(poller, inferred, reached)
+        if doubt := doubt or _describe_conflicting_stack_names(poller, inferred, reached):
             yield UnmetPremise(f"service '{name}'", "assumption", doubt)
+
+
+def _describe_conflicting_stack_names(
+    poller: Poller, inferred: InferenceResult, reached: Collection[str]
+) -> str | None:
+    """Describe backends whose networks Traefik finds only if their stack has different names."""
+    if poller.service.name not in reached:
+        return None
+    polling = poller.configure(poller.service.spec)
+    backends = {
+        stack_name: service.name
+        for service in inferred.services
+        if service.name in reached and find_routing_label(poller.service, service)
+        if (stack_name := polling.find_assumed_stack_name(service, inferred.services))
+    }
+    if len(backends) < 2:
+        return None
+    names = join_names(f"'{stack_name}' for {backend}" for stack_name, backend in backends.items())
+    return (
+        f"the names of Traefik's networks give the stack different names: {names}; "
+        "correct them, or name the stack, as in stack: {NAME: FILE}"
+    )
 
 
 def _describe_missing_port(

@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
+from simswarm.docker.compose.model import Config
 from simswarm.files.problems import Place, Problem
 from simswarm.files.yamltext import Document, Path
+from simswarm.scenario.loading.event_strings import list_events_with_stacks
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Scenario
+from simswarm.scenario.model.actions import Deploy, Docker
 
 
 class Reading(NamedTuple):
@@ -24,6 +27,18 @@ class Reading(NamedTuple):
     """True if placeholders replace invalid parts. Only unknown names are worth reporting then."""
     may_be_missing_names: bool = False
     """True if a section that failed to load may have declared nodes or services."""
+
+    def with_masked_configs(self, written: Scenario, masked: Scenario) -> Reading:
+        """Return a reading whose stacks know what masking their scenario has made of them."""
+        pairs = zip(_list_stack_configs(written), _list_stack_configs(masked), strict=True)
+        changed = [(old, new) for old, new in pairs if old != new]
+        stacks = (
+            stack._replace(
+                masked_config=next((new for old, new in changed if old == stack.config), None)
+            )
+            for stack in self.stacks
+        )
+        return self._replace(stacks=tuple(stacks))
 
     def find_position(self, text: str, path: Path) -> Place:
         """Return the source position of `text` at or below `path`, in a key or a value.
@@ -63,6 +78,12 @@ class Reading(NamedTuple):
     def is_incomplete(self) -> bool:
         """True if a part of the scenario could not be loaded, so that some names may be missing."""
         return self.may_be_missing_names or any(stack.has_errors for stack in self.stacks)
+
+
+def _list_stack_configs(scenario: Scenario) -> Iterator[Config]:
+    for event in list_events_with_stacks(scenario):
+        if isinstance(event.action, Deploy | Docker) and event.action.stack is not None:
+            yield event.action.stack.config
 
 
 def _walk_strings(value: Any, path: Path) -> Iterator[tuple[Path, str, bool]]:

@@ -415,3 +415,41 @@ applications: {proxy: {resolve: {every: 1s, network: front}}}
 traffic: [{to: web, through: proxy, rate: 5/s, timeout: 500ms}]
 """
     assert measure(load_locked(scenario)) == "none"
+
+
+@pytest.mark.parametrize("is_deployed_later", [False, True])
+def test_a_written_password_hides_no_warning(
+    is_deployed_later: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    data = build({}, app() | {"environment": {"DB_PASSWORD": "tulip-7"}})
+    if is_deployed_later:
+        data["events"] = [{"at": "1s", "deploy": data["stack"]}]
+        data["stack"] = {"services": {"other": {"image": "other:1"}}}
+    assert list_codes(check(data, tmp_path, capsys)) == "W240"
+    assert any("at random" in warning for warning in load(data).origin.warnings)
+
+
+@pytest.mark.parametrize(
+    ("proxy_flags", "blog_labels", "verdict"),
+    [
+        ((), ["traefik.swarm.network=shop_back"], "pass"),
+        ((), ["traefik.swarm.network=shops_back"], "undecided"),
+        ((f"{SWARM}.network=shop_back",), [], "pass"),
+        ((f"{SWARM}.network=shops_back",), [], "undecided"),
+    ],
+)
+def test_an_unnamed_stack_cannot_have_two_prefixes(
+    proxy_flags: tuple[str, ...], blog_labels: list[str], verdict: str
+) -> None:
+    port = "traefik.http.services.blog.loadbalancer.server.port=80"
+    blog = {"image": "blog:1", "networks": ["back", "front"], **portless_app(port, *blog_labels)}
+    data = build(
+        {"networks": ["back"], **flags(*proxy_flags)},
+        app("traefik.swarm.network=shop_back"),
+        services={"blog": blog},
+        traffic=[{"to": name, "through": "traefik", "rate": "2/s"} for name in ("app", "blog")],
+        expect=[{"availability": {"service": "blog", "failed_requests": 0}}],
+    )
+    result = play(load(data)).result
+    assert result["verdict"] == verdict
+    assert ("'shops' for blog" in str(result["unmet_premises"])) == (verdict == "undecided")
