@@ -11,6 +11,8 @@ wanted=${2:-}
 # The minor versions of Python 3 with which simswarm is tested.
 oldest=11
 newest=15
+# On other systems, common-expression-language has no wheels for Python 3.15, and would need Rust.
+[ "$(uname -sm)" = "Linux x86_64" ] || newest=14
 
 # is_supported PYTHON MODULE: this Python is recent enough, and has the module.
 is_supported() {

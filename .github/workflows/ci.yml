@@ -55,7 +55,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.15"
+          python-version: "3.14" # the newest with wheels of all dependencies on these systems
       - name: Install without a compiler
         run: python -m pip install --only-binary=":all:" ".[test,play]"
       - run: python tests/smoke.py

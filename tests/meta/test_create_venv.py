@@ -31,6 +31,14 @@ def clone(tmp_path, monkeypatch):
     for program in ("sh", "cat", "rm", "mkdir", "cp"):
         Path("bin", program).symlink_to(shutil.which(program))
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
+    set_system("Linux x86_64")
+
+
+def set_system(name):
+    """Make `uname` print a kernel's name and an architecture."""
+    uname = Path("bin/uname")
+    uname.write_text(f"#!/bin/sh\necho {name}\n")
+    uname.chmod(0o755)
 
 
 def install(path, minor, missing="nothing"):
@@ -84,6 +92,17 @@ def test_a_newer_python_is_tried_with_one_notice_if_there_is_no_other(name):
     assert f"tested with 3.{TESTED[0]} to 3.{TESTED[-1]}" in notice
     assert uses(name)
     assert create().stderr == ""
+
+
+@pytest.mark.parametrize("system", ["Darwin arm64", "Darwin x86_64", "Linux aarch64"])
+def test_a_python_that_would_need_a_compiler_is_the_last_choice(system):
+    set_system(system)
+    install("bin/python3", 15)
+    assert "make PYTHON=python3.14" in create().stderr
+    shutil.rmtree(".venv")
+    install("bin/python3.11", 11)
+    assert create().stderr == ""
+    assert uses("python3.11")
 
 
 @pytest.mark.parametrize(("minor", "missing"), [(9, "nothing"), (12, "pip")])
