@@ -205,3 +205,19 @@ def test_members_of_unequal_terms_still_elect_a_leader():
 def test_an_old_leader_learns_the_larger_term_also_without_check_quorum(message):
     node = member(term=6, check_quorum=False, pre_vote=True)
     assert deliver(node, message) == [AppendEntriesReply(6, 1, 2, 0, rejected=True)]
+
+
+@pytest.mark.parametrize("id", [1, 2], ids=["leader", "follower"])
+@pytest.mark.parametrize(
+    ("check_quorum", "sender", "sender_term", "granted"),
+    [(False, 4, 2, True), (False, 4, 1, False), (False, 3, 2, False), (True, 4, 2, False)],
+)
+def test_a_leader_that_would_never_step_down_blocks_no_pre_vote(
+    id, check_quorum, sender, sender_term, granted
+):
+    """Member 4 was added in a later term, so it gets no heartbeat to which it could respond."""
+    group = Group.of(3, pre_vote=True, check_quorum=check_quorum, dynamic=True)
+    group.elect(1)
+    (reply,) = deliver(group[id], PreVote(sender_term + 1, sender, id, 9, sender_term))
+    assert reply.granted is granted
+    assert group[id].raft.term == 1

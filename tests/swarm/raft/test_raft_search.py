@@ -30,6 +30,10 @@ def test_runs_with_fixed_seeds_obey_every_law(seed):
     assert_no_failure(seed, count=500)
 
 
+def test_a_deposed_leader_that_missed_an_addition_does_not_stall_the_group():
+    assert_no_failure(seed=360345321956, count=1)
+
+
 @pytest.mark.soak
 @pytest.mark.parametrize("part", range(4))
 def test_runs_with_new_seeds_obey_every_law(part):
