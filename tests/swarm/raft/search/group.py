@@ -24,8 +24,12 @@ from tests.swarm.raft.search.violation import require
 
 MAX_BATCHES = 1_000
 """The number of batches after one call that counts as an endless loop."""
-MAX_DELIVERIES = 10_000
-"""The number of messages and writes without a tick that counts as an endless loop."""
+MAX_DELIVERIES = 30_000
+"""The number of messages and writes without a tick that counts as an endless loop.
+
+A correct group can need 10,000. If each message has one entry and all are reordered, a rejection
+resends the whole window, so catching up takes a quadratic number of messages.
+"""
 
 
 class Group:
