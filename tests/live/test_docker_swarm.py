@@ -515,14 +515,18 @@ stack:
 events:
   - at: 1s
     deploy:
-      blog: {services: {db: {image: "simswarm-test/absent:1", deploy: {endpoint_mode: dnsrr}}}}
+      blog:
+        services:
+          db: {image: "simswarm-test/absent:1", deploy: {endpoint_mode: dnsrr}}
+          web: {image: "simswarm-test/absent:1", deploy: {endpoint_mode: dnsrr}}
 expect:
   - always: raft.leader == 'm2' && services.blog_db.running == 1 && services.wiki_db.running == 1
 until: 8s
 """
     folder = StateFolder("docker-test", tmp_path / "live")
     done = run_live(scenario_of(tmp_path, text), folder, LiveOptions(swarm), print)
-    assert (done.verdict, sorted(done.result["services"])) == ("pass", ["blog_db", "wiki_db"])
+    assert done.verdict == "pass"
+    assert sorted(done.result["services"]) == ["blog_db", "blog_web", "wiki_db"]
     real = read_real_run(Bundle(done.save(tmp_path / "real.swrun", live=True)))
     without_key = scenario_of(tmp_path, text.replace(", leader: m2", ""))
     assert build_simulated_scenario(without_key, [real]).cluster.leader == "m2"
