@@ -34,10 +34,6 @@ def test_a_deposed_leader_that_missed_an_addition_does_not_stall_the_group():
     assert_no_failure(seed=360345321956, count=1)
 
 
-def test_a_slow_catch_up_is_no_endless_loop():
-    assert_no_failure(seed=465700472709, count=1)
-
-
 @pytest.mark.soak
 @pytest.mark.parametrize("part", range(4))
 def test_runs_with_new_seeds_obey_every_law(part):

@@ -8,7 +8,7 @@ import pytest
 
 from simswarm.swarm.raft import RaftConfig
 from simswarm.swarm.raft.membership import add_voter, remove
-from tests.swarm.raft.search import exemptions
+from tests.swarm.raft.search import exemptions, runs
 from tests.swarm.raft.search.bare_quorum import BareQuorum
 from tests.swarm.raft.search.group import Group
 from tests.swarm.raft.search.liveness_laws import come_to_rest, stay_idle
@@ -123,6 +123,13 @@ def partition_ends_just_before_the_quorum_check():
     stay_idle(quorum, come_to_rest(quorum))
 
 
+def members_catch_up_through_reordered_appends():
+    """Need 10,040 deliveries, with one entry per message and a window of 99."""
+    seed = 465700472709
+    plan = runs.draw_plan(seed)
+    runs.play(plan, Group(plan.settings, seed))
+
+
 NO_LEADER = "a quorum elects a lasting leader"
 CASES = {
     "forget_unwritten_terms": (sole_voter_uses_a_term_twice, "log matching"),
@@ -134,6 +141,7 @@ CASES = {
     "is_candidate_ignored": (voter_misses_the_addition_of_the_candidate, NO_LEADER),
     "is_leader_ignored": (voter_misses_the_addition_of_the_leader, NO_LEADER),
     "count_unstable_ticks": (partition_ends_just_before_the_quorum_check, "a group stays at rest"),
+    "count_resends": (members_catch_up_through_reordered_appends, "the members fall silent"),
 }
 """For each exemption, a run and the law that the run would violate."""
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from simswarm.swarm.raft import Index, Membership, RaftConfig
 from tests.swarm.raft.search.history import History
 from tests.swarm.raft.search.host import Host, Read
+from tests.swarm.raft.search.settings import Settings
 
 
 def forget_unwritten_terms(history: History, crashed: Host) -> None:
@@ -98,3 +99,12 @@ def count_unstable_ticks(config: RaftConfig) -> int:
     quorum check, or a learner's round of catching up.
     """
     return config.heartbeat_ticks
+
+
+def count_resends(settings: Settings) -> int:
+    """Return the further deliveries that a member may need to catch up if messages are reordered.
+
+    An append that arrives early is rejected, and the leader then resends its whole window. That can
+    happen for almost every message in the window.
+    """
+    return settings.raft.max_inflight**2 if settings.reorder_rate else 0

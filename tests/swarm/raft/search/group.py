@@ -24,12 +24,8 @@ from tests.swarm.raft.search.violation import require
 
 MAX_BATCHES = 1_000
 """The number of batches after one call that counts as an endless loop."""
-MAX_DELIVERIES = 30_000
-"""The number of messages and writes without a tick that counts as an endless loop.
-
-A correct group can need 10,000. If each message has one entry and all are reordered, a rejection
-resends the whole window, so catching up takes a quadratic number of messages.
-"""
+MAX_DELIVERIES = 10_000
+"""The number of messages and writes without a tick that counts as an endless loop."""
 
 
 class Group:
@@ -124,7 +120,7 @@ class Group:
 
     def settle(self) -> None:
         """Deliver messages and finish writes until none is left."""
-        self.advance(MAX_DELIVERIES)
+        self.advance(MAX_DELIVERIES + exemptions.count_resends(self.settings))
         require(not self.queue, "the members fall silent between two ticks")
 
     def advance(self, count: int) -> None:
