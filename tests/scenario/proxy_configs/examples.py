@@ -175,8 +175,9 @@ EXAMPLES = {
         defaults="default-server resolvers docker init-addr none",
         once=False,
     ),
+    # With 0.0.0.0, HAProxy would forward requests to itself until the name resolves, and may hang.
     "haproxy: an address in init-addr": haproxy(
-        f"{LISTEN} default-server init-addr libc,0.0.0.0\n server one api:80 resolvers docker",
+        f"{LISTEN} default-server init-addr libc,127.0.2.1\n server one api:80 resolvers docker",
         "api",
         once=False,
     ),
