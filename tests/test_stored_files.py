@@ -162,7 +162,7 @@ def test_no_comment_changes_the_run_of_a_counterexample(facts, above):
 
 def test_a_new_counterexample_states_its_version_in_a_key(tmp_path, monkeypatch):
     monkeypatch.chdir(shutil.copytree(RELEASES / "inputs", tmp_path / "inputs"))
-    for command in ("hunt hunted.yaml --shrink-for 1s", "hunt --mutant R02"):
+    for command in ("hunt hunted.yaml --shrink-for 1s", "hunt --mutant E01"):
         path = Path(json.loads(call(f"{command} --jobs 1 --format json")[1])["file"])
         text = path.read_text()
         assert f"\nx-model-version: {MODEL_VERSION}\n" in text
@@ -175,7 +175,7 @@ def test_a_repeated_hunt_keeps_a_counterexample_that_was_edited(tmp_path, monkey
     monkeypatch.chdir(tmp_path)
 
     def hunt():
-        return Path(json.loads(call("hunt --mutant R02 --jobs 1 --format json")[1])["file"])
+        return Path(json.loads(call("hunt --mutant E01 --jobs 1 --format json")[1])["file"])
 
     first = hunt()
     assert hunt() == first

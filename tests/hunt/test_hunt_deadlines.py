@@ -39,7 +39,8 @@ def test_a_slow_recovery_fails_and_so_does_its_counterexample(
     deadline, tmp_path, monkeypatch, capsys
 ):
     monkeypatch.chdir(tmp_path)
-    Path("web.yaml").write_text(f"{SLOW_RESTARTS}expect: [{deadline}]\n")
+    one_manager = SLOW_RESTARTS.replace("managers: 3", "managers: 1")
+    Path("web.yaml").write_text(f"{one_manager}expect: [{deadline}]\n")
     hunt = ["hunt", "web.yaml", "--profile", "process", "--seeds", "3", "-j", "1"]
     assert run_command([*hunt, "--format", "json"]) == 1
     saved = json.loads(capsys.readouterr().out)["file"]

@@ -279,7 +279,7 @@ def test_committing_earlier_terms_by_counting_replicas_is_detected():
 
     with planted(leader, "maybe_commit", wrong):
         plans = (generate_plan(seed, "replication") for seed in range(3000, 3060))
-        assert "commits need a current-term entry" in {found_in(plan) for plan in plans}
+        assert "commits need a current-term entry" in map(found_in, plans)
 
 
 def test_treating_unwritten_entries_as_durable_is_detected():

@@ -16,7 +16,7 @@ from tests.audits.checks.test_reachability import (
     traefik,
     web,
 )
-from tests.audits.probed import run_experiments, set_up
+from tests.audits.probed import TWO_NODES, run_experiments, set_up
 
 RULE = {"traefik.http.routers.web.rule": "Host(`shop.example`)"}
 TCP_RULE = {"traefik.tcp.routers.ssh.rule": "HostSNI(`*`)"}
@@ -79,7 +79,9 @@ def test_the_advice_says_that_an_older_traefik_ignores_the_swarm_label(tmp_path)
 
 def test_the_probe_of_a_router_runs_the_service_that_defines_it_differently(tmp_path):
     blog = web("front", labels=ROUTE | {"traefik.http.routers.web.rule": "Host(`blog.example`)"})
-    setup = set_up(tmp_path, {"proxy": traefik(), "web": web("front"), "blog": blog})
+    setup = set_up(
+        tmp_path, {"proxy": traefik(), "web": web("front"), "blog": blog}, cluster=TWO_NODES
+    )
     findings = run_experiments(setup, list_probes(setup))
     assert ["blog and web define the router" in found.cause for found in findings] == [True, True]
 

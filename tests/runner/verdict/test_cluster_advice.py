@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import cache
 from typing import NamedTuple
 
 import pytest
@@ -29,7 +30,8 @@ class Outcome(NamedTuple):
     detection_time: float
 
 
-def crash(victim: str, cluster: dict[str, object]) -> Outcome:
+@cache
+def crash(victim: str, **cluster: object) -> Outcome:
     healthy_nodes_down = detection_time = 0
     for seed in SEEDS:
         scenario = {
@@ -52,8 +54,8 @@ def find_unnamed_harms(hint: str, managers: int, setting: dict[str, str]) -> lis
     for role, victim in VICTIMS.items():
         if role == "follower" and managers == 1:
             continue
-        default = crash(victim, {"managers": managers})
-        advised = crash(victim, {"managers": managers, **setting})
+        default = crash(victim, managers=managers)
+        advised = crash(victim, managers=managers, **setting)
         if advised.healthy_nodes_down > default.healthy_nodes_down:
             harms.append((role, "healthy nodes down"))
         if advised.detection_time > 1.2 * default.detection_time:
