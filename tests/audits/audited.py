@@ -10,11 +10,13 @@ from unittest.mock import patch
 import pytest
 
 from simswarm.audits.auditor import Auditor
+from simswarm.audits.experiments.kinds import Baseline, Patch
 from simswarm.audits.fixes.trials import try_proposals
 from simswarm.audits.inputs.audit_input import AuditInput
 from simswarm.audits.inputs.options import InputOptions
 from simswarm.audits.inputs.reading import read_audit_input
 from simswarm.audits.report import Report
+from simswarm.audits.rounds import ExperimentRunner
 from simswarm.scenario.loading.write import format_scenario_data
 
 CAREFUL = {"order": "start-first", "failure_action": "rollback", "monitor": "30s"}
@@ -40,6 +42,21 @@ def subject_of(folder: Path, services: dict, version="3.9", **scenario) -> Audit
 
 def audited(folder: Path, services: dict, version="3.9", **scenario) -> Report:
     return Auditor(InProcess()).audit(subject_of(folder, services, version, **scenario))
+
+
+def run_only(*kinds: type):
+    """Return a decorator or context for audits that need only some kinds of experiments.
+
+    The baseline and the maintenance always run, because an audit plans further rounds from them.
+    A test that shows the absence of a finding needs every experiment.
+    """
+    run = ExperimentRunner.run
+
+    def run_some(runner, results, experiments):
+        needed = [item for item in experiments if isinstance(item, (Baseline, Patch, *kinds))]
+        run(runner, results, needed)
+
+    return patch.object(ExperimentRunner, "run", run_some)
 
 
 def diagnose(audit_input: AuditInput, against: AuditInput | None = None) -> Report:

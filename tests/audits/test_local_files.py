@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from simswarm.audits.experiments.kinds import Crash
 from simswarm.audits.fixes.pins import propose_data_fix
 from simswarm.audits.output.override_file import format_override_file
-from tests.audits.audited import audited
+from tests.audits.audited import audited, run_only
 from tests.audits.probed import TWO_NODES, set_up
 
 APP = {"image": "app:1", "volumes": ["data:/data"]}
@@ -24,6 +25,7 @@ def test_replicas_with_user_files_are_advised_to_share_storage(tmp_path, service
 
 
 @pytest.mark.slow
+@run_only(Crash)
 def test_an_override_with_a_pin_does_not_list_the_moving_address(tmp_path):
     report = audited(tmp_path, {"web": APP | HOST_PORT}, cluster={"managers": 3, "workers": 0})
     assert "moving-address" in [finding.check for finding in report.findings]

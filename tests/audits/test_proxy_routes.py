@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.audits.experiments.probe import Probe
 from simswarm.audits.output.content import describe_cell
-from tests.audits.audited import diagnose, diagnosed, subject_of
+from tests.audits.audited import diagnose, diagnosed, run_only, subject_of
 from tests.audits.checks.test_reachability import list_probes
 from tests.audits.probed import run_experiments, set_up
 from tests.audits.test_site_downtimes import TRAEFIK, W1, build_backend, pin, tabulate
@@ -47,6 +48,7 @@ def test_a_deploy_takes_a_site_down_if_nginx_keeps_its_addresses(tmp_path, host,
     ("hosts", "backend", "named"),
     [(["apy"], "api", "apy"), (["api", "blog"], "api", "blog"), (["api"], "app", "api")],
 )
+@run_only(Probe)
 def test_a_change_that_cuts_a_site_off_fails_the_comparison(tmp_path, hosts, backend, named):
     def read(version, hosts, backend):
         (folder := tmp_path / version).mkdir()

@@ -5,10 +5,11 @@ from __future__ import annotations
 import pytest
 
 from simswarm.audits.checks.releases import advise_on_stuck_update
+from simswarm.audits.experiments.kinds import Crash
 from simswarm.audits.experiments.setup import build_setup
 from simswarm.audits.output.text_report import TextReport
 from simswarm.audits.summary import summarize
-from tests.audits.audited import diagnosed, subject_of
+from tests.audits.audited import diagnosed, run_only, subject_of
 
 WEB = {"image": "nginx:1.27"}
 FILES = {"image": "shop:1", "volumes": ["data:/files"]}
@@ -39,6 +40,7 @@ def test_a_default_node_count_is_named_by_the_verdict(tmp_path):
 
 
 @pytest.mark.slow
+@run_only(Crash)
 def test_more_room_is_advised_only_after_a_pin_for_local_data(tmp_path):
     cluster = {"managers": 3, "workers": 0, **ONE_LARGE_NODE}
     report = diagnosed(tmp_path, {"app": FILES | {"deploy": LARGE}}, cluster=cluster)

@@ -21,7 +21,7 @@ from simswarm.audits.report import Threshold
 from simswarm.audits.services.profiles import build_profiles
 from simswarm.audits.summary import summarize
 from simswarm.swarm.base.time import MINUTE
-from tests.audits.audited import InProcess, audited, diagnosed, subject_of
+from tests.audits.audited import InProcess, audited, diagnosed, run_only, subject_of
 
 BROKEN = Release("web", "broken")
 
@@ -124,6 +124,7 @@ def test_an_oversized_service_with_data_is_audited_with_smaller_numbers(tmp_path
 
 
 @pytest.mark.slow
+@run_only()
 def test_a_service_that_stops_the_patch_hides_no_outage_of_another(tmp_path):
     pinned = {"placement": {"constraints": ["node.hostname==w1"]}}
     fragile = {"replicas": 2, "restart_policy": {"condition": "none"}}

@@ -10,7 +10,7 @@ from simswarm.audits.inputs.stack_selection import list_stack_arguments
 from simswarm.audits.inputs.versions import read_versions
 from simswarm.audits.output.override_file import format_override_file
 from simswarm.files.problems import ScenarioErrors
-from tests.audits.audited import audited, diagnose
+from tests.audits.audited import audited, diagnose, run_only
 from tests.audits.test_comparison import APP, compare, write_stack
 
 NFS = {"rows": {"driver_opts": {"type": "nfs", "o": "addr=nas", "device": ":/rows"}}}
@@ -35,6 +35,7 @@ def test_the_files_that_both_versions_read_are_named(tmp_path, name, is_shared):
 
 
 @pytest.mark.slow
+@run_only()
 def test_new_options_for_a_volume_of_the_same_name_split_its_data(tmp_path):
     old = write_stack(tmp_path / "old.yml", {"app": APP}, version="3.9")
     new = write_stack(tmp_path / "stack.yml", {"app": APP}, version="3.9", volumes=NFS)
@@ -64,6 +65,7 @@ def test_the_override_file_lists_the_outages_that_it_does_not_fix(tmp_path):
 
 
 @pytest.mark.slow
+@run_only()
 def test_a_port_that_is_no_longer_published_is_named(tmp_path):
     old, new = ({"image": "app:1", "ports": ports} for ports in (["80:80", "81:81"], ["81:82"]))
     report = compare(tmp_path, {"app": old}, {"app": new})

@@ -6,7 +6,7 @@ import pytest
 
 import simswarm
 from simswarm.audits.experiments.kinds import Release
-from tests.audits.audited import CAREFUL, HEALTH, audited, diagnosed
+from tests.audits.audited import CAREFUL, HEALTH, audited, diagnosed, run_only
 from tests.audits.probed import TWO_NODES, run_experiments, set_up, with_baseline
 
 pytestmark = pytest.mark.slow
@@ -107,7 +107,7 @@ def test_a_weakness_is_found_on_the_users_cluster(tmp_path, service, scenario, e
 def test_a_preference_that_spreads_nothing_does_not_hide_a_single_zone(tmp_path, descriptor):
     service = worker(placement={"preferences": [{"spread": descriptor}]})
 
-    report = audited(tmp_path, {"app": service}, one_shot=[], cluster=ZONES)
+    report = diagnosed(tmp_path, {"app": service}, one_shot=[], cluster=ZONES)
 
     assert found(report) == {("blip", "single-zone", "app")}
 
@@ -202,6 +202,7 @@ def test_a_fix_that_exceeds_the_capacity_is_dropped(tmp_path):
     assert entry.advice.startswith("none found; with replicas: 2")
 
 
+@run_only(Release)
 def test_a_fix_that_an_old_version_does_not_support_is_left_to_the_user(tmp_path):
     web = {"image": "nginx:1", "ports": ["80:80"], "healthcheck": {"test": "ok", "interval": "5s"}}
     report = audited(tmp_path, {"web": web}, version="3.2", cluster=SMALL)

@@ -9,16 +9,52 @@ from typing import get_args
 import pytest
 
 from simswarm.audits.auditor import Auditor
+from simswarm.audits.experiments.kinds import (
+    Baseline,
+    Crash,
+    Deploy,
+    MemoryTest,
+    Patch,
+    Release,
+    TaskExit,
+)
+from simswarm.audits.experiments.probe import Probe
 from simswarm.audits.inputs.options import InputOptions
 from simswarm.audits.inputs.reading import read_audit_input
 from simswarm.scenario.model.audit import Check
-from tests.audits.audited import InProcess
+from tests.audits.audited import InProcess, run_only
 from tests.console_examples import check_example, find_examples
 from tests.paths import ROOT
 from tools.pictures import write_examples
 
 PAGE = (ROOT / "docs/reference/audit-checks.md").read_text()
 SECTIONS = dict(re.findall(r"^## ([a-z-]+)\n(.*?)(?=^## |\Z)", PAGE, re.MULTILINE | re.DOTALL))
+EXPERIMENTS = {
+    Baseline: ["never-starts"],
+    Crash: [
+        "managers",
+        "moving-address",
+        "no-room",
+        "quorum",
+        "single-node",
+        "single-replica",
+        "single-zone",
+    ],
+    Deploy: ["major-upgrade"],
+    MemoryTest: ["out-of-memory"],
+    Patch: ["data-left-behind", "patching"],
+    Probe: ["needs-manager", "stop-timeout", "unreachable"],
+    Release: [
+        "broken-release",
+        "deploy-loses-requests",
+        "slow-start",
+        "two-writers",
+        "untagged-image",
+        "update-stuck",
+    ],
+    TaskExit: ["never-restarted"],
+}
+"""The checks, by a kind of experiment that reveals the weakness of their example."""
 
 
 @pytest.fixture(scope="module")
@@ -49,7 +85,9 @@ def test_the_example_of_a_check_has_its_finding(check, tmp_path, monkeypatch):
     if others and others[0].startswith("# old.yml"):
         (tmp_path / "old.yml").write_text(others[0])
         against = read_audit_input([tmp_path / "old.yml"], InputOptions(), [tmp_path / "stack.yml"])
-    report = Auditor(InProcess()).audit(audit_input, against)
+    (experiment,) = (kind for kind, checks in EXPERIMENTS.items() if check in checks)
+    with run_only(experiment):
+        report = Auditor(InProcess()).audit(audit_input, against)
     assert check in {finding.check for finding in report.findings}
 
 

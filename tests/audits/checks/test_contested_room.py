@@ -9,7 +9,7 @@ from simswarm.audits.experiments.kinds import Crash
 from simswarm.audits.experiments.planning import has_contested_room, list_experiments
 from simswarm.audits.results import prepare_results
 from simswarm.audits.rounds import ExperimentRunner
-from tests.audits.audited import InProcess, audited, subject_of
+from tests.audits.audited import InProcess, audited, run_only, subject_of
 from tests.audits.probed import set_up
 
 CLUSTER = {"managers": 1, "workers": 1, "node": {"memory": "4g"}}
@@ -65,6 +65,7 @@ def test_a_fix_is_not_blamed_for_a_service_that_has_no_room_anyway(tmp_path):
 
 
 @pytest.mark.slow
+@run_only()
 def test_the_reboot_of_the_only_manager_is_not_blamed_on_full_nodes(tmp_path):
     services = {name: {"image": "app:1"} for name in "abc"}  # One starts on the manager.
 

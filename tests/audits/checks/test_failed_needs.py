@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.audits.audited import audited, diagnosed
+from simswarm.audits.experiments.kinds import Crash
+from tests.audits.audited import audited, diagnosed, run_only
 
 API = {
     "image": "api:1",
@@ -14,6 +15,7 @@ API = {
 
 
 @pytest.mark.slow
+@run_only(Crash)
 def test_the_finding_names_the_dependency_instead_of_the_placement(tmp_path):
     report = diagnosed(
         tmp_path,

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.audits.audited import diagnosed
+from simswarm.audits.experiments.kinds import Crash
+from tests.audits.audited import diagnosed, run_only
 
 
 def find_advice(report, check):
@@ -13,6 +14,7 @@ def find_advice(report, check):
 
 
 @pytest.mark.slow
+@run_only(Crash)
 def test_advice_names_the_replica_limit_and_the_missing_zone(tmp_path):
     deploy = {"replicas": 3, "placement": {"max_replicas_per_node": 1}}
     cluster = {"managers": 3, "workers": 0, "zones": ["a", "b"]}
@@ -43,6 +45,7 @@ def test_a_reader_with_data_of_its_own_is_sent_to_the_writer(tmp_path):
 @pytest.mark.parametrize(
     ("constraint", "is_warned"), [("node.role == manager", True), ("node.hostname == m1", False)]
 )
+@run_only(Crash)
 def test_advice_to_add_managers_names_the_services_that_it_unpins(tmp_path, constraint, is_warned):
     report = diagnosed(tmp_path, {"db": DB | on(constraint)}, cluster={"managers": 1, "workers": 2})
     assert ("first pin db" in find_advice(report, "managers")) == is_warned

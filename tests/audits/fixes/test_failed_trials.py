@@ -6,13 +6,15 @@ import pytest
 
 from simswarm.audits import auditor
 from simswarm.audits.experiments import jobs
-from tests.audits.audited import audited
+from simswarm.audits.experiments.kinds import TaskExit
+from tests.audits.audited import audited, run_only
 
 BROKEN = ("never-restarted", "a")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("keys", [{("no_such_key",): 1}, {("hostname",): "fails-to-run"}])
+@run_only(TaskExit)
 def test_only_the_fix_whose_trial_fails_is_dropped(tmp_path, monkeypatch, keys):
     build_proposals, observe = auditor.build_proposals, jobs.observe
 

@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from simswarm.audits import auditor
-from tests.audits.audited import audited
+from simswarm.audits.experiments.kinds import Crash
+from tests.audits.audited import audited, run_only
 
 pytestmark = pytest.mark.slow
 
@@ -13,6 +14,7 @@ CLUSTER = {"managers": 1, "workers": 2}
 DB = {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
 
 
+@run_only(Crash)
 def test_a_backup_of_two_services_gets_the_constraints_of_both(tmp_path):
     services = {
         "db": DB,

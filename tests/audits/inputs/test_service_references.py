@@ -4,7 +4,7 @@ import pytest
 
 from simswarm.audits.auditor import Auditor
 from simswarm.audits.results import prepare_results
-from tests.audits.audited import InProcess, subject_of
+from tests.audits.audited import InProcess, run_only, subject_of
 
 WEB = {"image": "web:1"}
 STOPPED = WEB | {"deploy": {"replicas": 0}, "networks": {"default": {"aliases": ["spare"]}}}
@@ -43,6 +43,7 @@ def test_a_quorum_without_a_skipped_member_is_checked_if_its_majority_stays_the_
 
 
 @pytest.mark.slow
+@run_only()
 def test_a_quorum_member_that_never_starts_is_a_finding(tmp_path):
     unplaced = WEB | {"deploy": {"placement": {"constraints": ["node.labels.zone == none"]}}}
     applications = {"a": {"state": {"quorum": ["a", "b", "c"]}}}

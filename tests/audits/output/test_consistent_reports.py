@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.audits.audited import audited
+from simswarm.audits.experiments.kinds import Crash
+from tests.audits.audited import audited, run_only
 
 pytestmark = pytest.mark.slow
 TWO_NODES = {"managers": 1, "workers": 1}
@@ -57,6 +58,7 @@ def test_a_fix_that_restarts_a_database_comes_together_with_stop_first(tmp_path)
     }
 
 
+@run_only(Crash)
 def test_a_lost_quorum_is_not_blamed_on_the_node_of_each_member(tmp_path):
     services = {
         f"etcd{number}": {

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from simswarm.audits.experiments.kinds import Release
 from simswarm.audits.inputs.options import InputOptions
 from simswarm.audits.inputs.reading import read_audit_input
 from simswarm.audits.output.content import HEADINGS, describe_cell
@@ -15,7 +16,7 @@ from simswarm.audits.output.text_report import TextReport
 from simswarm.audits.report import Cell
 from simswarm.audits.services.profiles import build_profiles
 from simswarm.audits.summary import summarize
-from tests.audits.audited import CAREFUL, HEALTH, diagnosed, subject_of
+from tests.audits.audited import CAREFUL, HEALTH, diagnosed, run_only, subject_of
 
 ONE_NODE = {"managers": 1, "workers": 0}
 CACHE = {"image": "redis:7", "command": "redis-server --save ''", "volumes": ["data:/data"]}
@@ -85,6 +86,7 @@ def find_cause_of_lost_requests(report):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("deploy", [{"update_config": CAREFUL}, {"replicas": 2}])
+@run_only(Release)
 def test_a_poll_is_not_reported_as_a_gap_between_tasks(tmp_path, deploy):
     web = {"image": "web:1", "healthcheck": HEALTH, "deploy": deploy | {"labels": [PORT_LABEL]}}
     report = diagnosed(tmp_path, {"proxy": TRAEFIK, "web": web}, cluster=ONE_NODE)
