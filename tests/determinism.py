@@ -4,12 +4,12 @@
     python -m tests.determinism JOB FILE…    one process's digests, as JSON (what the matrix calls)
 
 Every shipped scenario is run once, for a baseline and a bundle. The baseline must equal the pinned
-results and stories (see `digests.py`). Then the scenario is run with the full trace,
-stopped at random moments and continued as a fork with nothing injected; and its bundle is replayed
-with `--verify`. Each of the two has its own PYTHONHASHSEED, the scenarios in reverse order, and
-another supported Python if this machine has one (in a virtual environment, kept in .venvs/).
-Every seventh scenario is also run and replayed in a process of its own, and must give another
-digest with another seed. Two processes run at a time.
+results and stories (see `digests.py`). Then a quarter of the scenarios is run with the full trace,
+stopped at random moments and continued as a fork with nothing injected; and the bundles of another
+quarter are replayed with `--verify`. Each of the two has its own PYTHONHASHSEED, the scenarios in
+reverse order, and another supported Python if this machine has one (in a virtual environment, kept
+in .venvs/). A few scenarios are also run and replayed in a process of their own, and must give
+another digest with another seed. Two processes run at a time.
 
 With SIMSWARM_LONG=1 (`make soak`) every scenario gets every comparison and more forks, and each
 condition is also changed alone, which shows the cause of a difference.
@@ -56,7 +56,6 @@ from tests.pythons import list_tested_versions
 IS_LONG = bool(os.environ.get("SIMSWARM_LONG"))
 FORKS = 20 if IS_LONG else 4
 """Moments at which each scenario is stopped."""
-SAMPLE_STEP = 1 if IS_LONG else 7
 PROCESSES = 2
 Digests = dict[str, str]
 
@@ -208,24 +207,30 @@ class Matrix:
 
 def matrix(files: list[str]) -> int:
     """Make all comparisons; return 0 if all held."""
-    mine, backwards, sample = sys.executable, files[::-1], files[::SAMPLE_STEP]
+    mine = sys.executable
+    if IS_LONG:
+        to_fork = to_replay = files[::-1]
+        few = files
+    else:
+        to_fork, to_replay = files[::4][::-1], files[1::4][::-1]
+        few = files[2::28]
     moments = random.Random(1)
     shares = [f"{moments.random():.6f}" for _ in range(FORKS)]
     with tempfile.TemporaryDirectory() as bundles, ThreadPoolExecutor(PROCESSES) as processes:
         table = Matrix(processes, bundles)
         baseline = table.start(mine, "0", "saved", files)
         versions = dict(pythons())
-        same = {"a process each": table.start(mine, "random", "alone", sample)}
+        same = {"a process each": table.start(mine, "random", "alone", few)}
         table.baseline = baseline.result()
         table.compare_with_pinned()
         others = [*versions.items(), ("as here", mine), ("as here", mine)]
         version, python = others[0]
         same[f"Python {version}, PYTHONHASHSEED 1, full trace, {FORKS} forks"] = table.start(
-            python, "1", "played", backwards, "--level", "full", "--fork-shares", *shares
+            python, "1", "played", to_fork, "--level", "full", "--fork-shares", *shares
         )
         version, python = others[1]
         same[f"Python {version}, PYTHONHASHSEED random, replay --verify"] = table.start(
-            python, "random", "replayed", backwards
+            python, "random", "replayed", to_replay
         )
         if IS_LONG:
             same["PYTHONHASHSEED 1"] = table.start(mine, "1", "played", files)
@@ -235,7 +240,7 @@ def matrix(files: list[str]) -> int:
             for share in shares:
                 forks = ("--fork-shares", share)
                 same[f"a fork at {share}"] = table.start(mine, "0", "played", files, *forks)
-        other = table.start(mine, "0", "played", sample, "--seed", "987654")
+        other = table.start(mine, "0", "played", few, "--seed", "987654")
         for what, found in same.items():
             table.compare(what, found)
         table.compare("another seed", other, equal=False)

@@ -26,7 +26,7 @@ def test_three_hints_repair_nine_of_ten_stateless_releases(count):
     assert sum(outcome.is_repaired for outcome in outcomes) >= 0.9 * count
 
 
-@pytest.mark.parametrize("count", [20, pytest.param(200, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("count", [5, pytest.param(200, marks=pytest.mark.soak)])
 def test_no_order_does_harm_or_repeats(count):
     outcomes = list(generate_outcomes(generate_any_scenario, count))
     assert [violation for outcome in outcomes for violation in outcome.violations] == []

@@ -21,6 +21,7 @@ from simswarm.audits.output.text_table import format_table
 from simswarm.audits.report import Report, summarize_effects
 from simswarm.audits.summary import summarize
 from tests.audits.audited import CAREFUL, HEALTH, diagnosed, subject_of
+from tests.searches import scale_examples
 
 APP = {"image": "app:1"}
 PUBLISHED = APP | {"ports": ["80:80"]}
@@ -96,7 +97,7 @@ def call_graphs(draw):
 
 
 @pytest.mark.slow
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=scale_examples(60), deadline=None)
 @given(
     call_graphs(),
     st.dictionaries(st.sampled_from("abcdefp"), st.sampled_from([20, 47, INDEFINITE])),

@@ -10,6 +10,7 @@ import pytest
 from simswarm.cli.app import run
 from simswarm.cli.demo import suggest_variation
 from simswarm.scenario.shipped import list_shipped_scenarios
+from tests.searches import sample
 
 LESSON = "{simswarm: 1, cluster: {managers: 1, workers: 0}, until: 1s, look_for: It is fine.}"
 CAVEAT = "written for the unchanged scenario"
@@ -42,7 +43,7 @@ def test_only_a_lesson_suggests_a_variation(cli):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", list_shipped_scenarios())
+@pytest.mark.parametrize("name", sample(list_shipped_scenarios(), first=2))
 def test_every_suggested_variation_passes(tmp_path, name):
     if variation := suggest_variation(list_shipped_scenarios()[name]):
         assert run(["run", name, *variation, "--out", str(tmp_path)]) == 0

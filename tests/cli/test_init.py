@@ -12,6 +12,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import check, load_scenario
 from tests.paths import DATA
+from tests.searches import sizes
 
 SHOP = DATA / "shop-behind-traefik.yml"
 OWN_STACKS = SHOP.parent / "own-stacks"
@@ -293,7 +294,7 @@ def test_a_pass_names_the_outages_that_no_setting_avoids(stack, capsys):
 
 
 def list_gaps(source):
-    remarks = simswarm.run(source, seed=1).remarks
+    remarks = simswarm.run(source, seed=1, until="10s").remarks
     codes = ("unreached-services", "data-without-volume")
     return [remark.message for remark in remarks if remark.code in codes]
 
@@ -382,10 +383,11 @@ def test_a_late_election_does_not_fail_a_stack_with_a_long_monitor_period():
 
 
 @pytest.mark.slow
-def test_a_redundant_stack_passes_with_nearly_every_seed():
+@pytest.mark.parametrize("seeds", sizes(10))
+def test_a_redundant_stack_passes_with_nearly_every_seed(seeds):
     init_first_answer("redundant")
-    verdicts = [simswarm.run(SCENARIO, seed=seed).verdict for seed in range(1, 11)]
-    assert verdicts.count("pass") >= 9
+    verdicts = [simswarm.run(SCENARIO, seed=seed).verdict for seed in range(1, seeds + 1)]
+    assert verdicts.count("pass") >= 0.9 * seeds
 
 
 @pytest.mark.slow

@@ -12,6 +12,7 @@ import simswarm
 from simswarm.cli.app import run
 from simswarm.scenario.loading.load import load_scenario
 from tests.integration.traffic.deployments import CONFIGS, build_proxy, write_stack
+from tests.searches import scale_examples
 
 APP = {"image": "app:1"}
 SCENARIO = Path("scenario.yaml")
@@ -111,7 +112,7 @@ def deployments(draw):
 
 
 @pytest.mark.slow
-@settings(max_examples=40, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=scale_examples(40), deadline=None, suppress_health_check=list(HealthCheck))
 @given(deployments())
 def test_the_first_run_is_never_undecided_because_of_a_route_or_a_variable(services):
     init(services, networks={"x": {}, "y": {}})

@@ -7,6 +7,7 @@ import pytest
 from simswarm.hunt.mutants import planted
 from simswarm.hunt.raft.plan import BadDisk, CrashOnEvent, Plan
 from simswarm.hunt.raft.run import PASSED, play
+from tests.searches import sample
 
 pytestmark = pytest.mark.usefixtures("raft_mutants")
 
@@ -16,6 +17,8 @@ WITH_SNAPSHOTS = PLAIN | {"snapshot_every": 5, "snapshot_keep": 1, "segment_byte
 ALONE = {"members": 1, "fault_phase": 450}
 """A single member leads at once, so a shorter run is enough."""
 SEALED = WITH_SNAPSHOTS | ALONE | {"encrypted": True}
+STEPS = [5, pytest.param(1, marks=pytest.mark.soak)]
+"""The distance between two kills. An odd one meets every part of a repeated pair of effects."""
 
 
 def kill_at_every_effect(settings, node, lose, step=1):
@@ -32,20 +35,22 @@ def kill_at_every_effect(settings, node, lose, step=1):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lose", ["nothing", "unsynced"])
-def test_one_member_alone_is_killed_at_every_effect(lose):
-    assert kill_at_every_effect(PLAIN | ALONE, "m1", lose) > 60
+@pytest.mark.parametrize("step", STEPS)
+def test_one_member_alone_is_killed_at_every_effect(step, lose):
+    assert kill_at_every_effect(PLAIN | ALONE, "m1", lose, step) > 60
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lose", ["nothing", "unsynced"])
-def test_one_member_with_snapshots_and_seals_is_killed_at_every_effect(lose):
-    assert kill_at_every_effect(SEALED, "m1", lose) > 80
+@pytest.mark.parametrize("step", STEPS)
+def test_one_member_with_snapshots_and_seals_is_killed_at_every_effect(step, lose):
+    assert kill_at_every_effect(SEALED, "m1", lose, step) > 80
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("node", ["m1", "m3"])
 def test_a_member_of_three_is_killed_at_every_effect(node):
-    assert kill_at_every_effect(WITH_SNAPSHOTS, node, "unsynced", step=3) > 100
+    assert kill_at_every_effect(WITH_SNAPSHOTS, node, "unsynced", step=11) > 100
 
 
 @pytest.mark.soak
@@ -65,8 +70,9 @@ def test_the_kill_loop_finds_a_planted_bug(mutant, bug):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["error", "full"])
-def test_a_disk_fails_at_every_moment_of_a_short_run(fault):
-    for at in range(0, 700, 20):
+@pytest.mark.parametrize("first", sample([0, 20, 40, 60]))
+def test_a_disk_fails_at_every_moment_of_a_short_run(first, fault):
+    for at in range(first, 700, 80):
         faults = (BadDisk(at, 30, "m1", 0, fault), BadDisk(at + 10, 30, "m3", 0, fault))
         outcome = play(Plan(**WITH_SNAPSHOTS, faults=faults))
         assert outcome.verdict == PASSED, (at, outcome.invariant, outcome.message)

@@ -35,6 +35,7 @@ from simswarm.scenario.loading.load import check as check_scenario
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.swarm.base.values import replace
 from tests.paths import ROOT
+from tests.searches import sample, scale_examples, sizes
 
 HEAD = (
     "simswarm: 1\n"
@@ -54,7 +55,7 @@ def canonical(fault):
 
 
 @pytest.mark.slow
-@settings(max_examples=80)
+@settings(max_examples=scale_examples(80))
 @given(
     st.builds(generate_plan, st.integers(0), st.sampled_from(sorted(PROFILES))),
     st.text(max_size=20),
@@ -66,18 +67,19 @@ def test_a_written_plan_reads_back_unchanged(plan, title):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", sample([1, 2, 3]))
 @pytest.mark.parametrize("profile", sorted(PROFILES))
-def test_a_file_runs_like_the_plan_it_was_written_from(profile):
-    for seed in (1, 2, 3):
-        plan = generate_plan(seed, profile)
-        run = simswarm.run(write(Finding(plan)))
-        played = play(plan)
-        assert (run.digest, run.outcome.verdict) == (played.digest, played.verdict)
+def test_a_file_runs_like_the_plan_it_was_written_from(profile, seed):
+    plan = generate_plan(seed, profile)
+    run = simswarm.run(write(Finding(plan)))
+    played = play(plan)
+    assert (run.digest, run.outcome.verdict) == (played.digest, played.verdict)
 
 
 @pytest.mark.slow
-def test_a_file_is_a_scenario_of_the_public_format():
-    for seed in range(40):
+@pytest.mark.parametrize("seeds", sizes(40))
+def test_a_file_is_a_scenario_of_the_public_format(seeds):
+    for seed in range(seeds):
         text = write(Finding(generate_plan(seed, "swarm")))
         assert simswarm.load_scenario(text).hunt is not None
         assert [problem for problem in check_scenario(text) if problem.is_error] == []

@@ -27,6 +27,7 @@ from simswarm.hunt.raft.states import PROBES
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.values import replace
 from tests.hunt.fault_kinds import FAULT_KINDS
+from tests.searches import sizes
 
 RIGHT = (PASSED, NOT_RECOVERABLE, UNKNOWN)
 SEEDS = 25
@@ -46,14 +47,21 @@ def counted(profile: str, seeds: range) -> tuple[Counter[str], Counter[str]]:
     return seen, verdicts
 
 
-@pytest.fixture(scope="module")
-def batch() -> Counter[str]:
-    """All profiles, some seeds each."""
+@pytest.fixture(scope="module", params=sizes(SEEDS))
+def batch(request) -> Counter[str]:
+    """Hunt with some seeds of each profile, and with up to `SEEDS` while a goal is missing."""
+    goals = {*FAULT_KINDS, *PROBES} - set(RARE)
     total: Counter[str] = Counter()
-    for profile in PROFILES:
-        seen, verdicts = counted(profile, range(SEEDS))
-        assert verdicts[PASSED] > SEEDS * 3 // 5, (profile, verdicts)
-        total += seen
+    verdicts = {profile: Counter[str]() for profile in PROFILES}
+    for seed in range(SEEDS):
+        if seed >= request.param and all(total[goal] for goal in goals):
+            break
+        for profile in PROFILES:
+            seen, verdict = counted(profile, range(seed, seed + 1))
+            total += seen
+            verdicts[profile] += verdict
+    for profile, counts in verdicts.items():
+        assert counts[PASSED] > counts.total() * 3 / 5, (profile, counts)
     return total
 
 

@@ -32,6 +32,7 @@ from simswarm.scenario.recorded_digest import add_model_version
 from simswarm.swarm.base.errors import InvalidSpec
 from simswarm.swarm.base.time import SECOND
 from tests.paths import ROOT
+from tests.searches import scale_examples
 
 TWO = """\
 simswarm: 1
@@ -59,7 +60,7 @@ def target(text: str = TWO, **settings: object) -> SwarmTarget:
 
 
 @pytest.mark.slow
-@settings(max_examples=60)
+@settings(max_examples=scale_examples(60))
 @given(st.sampled_from(sorted(PROFILES)), st.integers(0, 1 << 32), st.booleans())
 def test_every_event_drawn_can_be_run_and_ends_within_its_window(profile, seed, keep_quorum):
     scenario, window = scenario_of(), (10 * SECOND, 90 * SECOND)

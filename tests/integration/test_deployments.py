@@ -14,6 +14,7 @@ from simswarm.files.problems import ScenarioErrors
 from simswarm.runner.results.bundle import Bundle
 from simswarm.scenario.loading.load import load_locked
 from simswarm.scenario.loading.write import format_locked_scenario
+from tests.searches import scale_examples
 
 pytestmark = pytest.mark.slow
 
@@ -111,7 +112,7 @@ def list_objects(swarm):
     return specs, sorted(networks.splitlines())
 
 
-@settings(max_examples=12)
+@settings(max_examples=scale_examples(12))
 @given(st.dictionaries(st.sampled_from(["web", "db", "x_y"]), SERVICES, min_size=1))
 def test_a_first_deploy_is_the_deploy_command_and_repeating_it_changes_nothing(services):
     networks = {"inner": {}, "shared": {"name": "shared"}}

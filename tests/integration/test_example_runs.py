@@ -10,6 +10,7 @@ import simswarm
 from tests.console_examples import check_example, find_examples
 from tests.paths import ROOT
 from tests.scenario.places import EXAMPLES
+from tests.searches import sample
 from tools.pictures import write_examples
 
 FILES = sorted(EXAMPLES.glob("*.yaml"))
@@ -17,7 +18,7 @@ PAGE = ROOT / "docs/how-to/networks.md"
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", sample(FILES, first=1), ids=lambda path: path.stem)
 def test_an_example_file_passes(path):
     # At the files' own rates, requests would take nine tenths of the time.
     flows = range(len(simswarm.load_scenario(path).traffic))

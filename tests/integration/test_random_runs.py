@@ -125,7 +125,7 @@ def check(seed: int, cluster: dict, update: dict, events: list[dict]) -> None:
 
 
 DRAWN = given(st.integers(0, 2**32), CLUSTERS, UPDATES, EVENTS)
-QUICK = settings(max_examples=20, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+QUICK = settings(max_examples=5, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 # what it finds `simswarm shrink` makes small
 LONG = settings(QUICK, max_examples=500, phases=(Phase.generate,))
 

@@ -75,8 +75,8 @@ def test_the_trace_level_changes_neither_digest():
 @pytest.mark.parametrize(
     "name",
     [
-        # tests/determinism.py replays every locked scenario with its own seed; a sample suffices.
-        pytest.param(name, marks=[pytest.mark.soak] if index % 5 else [])
+        # tests/determinism.py replays locked scenarios with their own seeds; a few suffice here.
+        pytest.param(name, marks=[pytest.mark.soak] if index % 20 else [])
         for index, name in enumerate(SHIPPED)
     ],
 )

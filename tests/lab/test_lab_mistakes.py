@@ -71,7 +71,7 @@ def test_a_report_without_findings_says_what_was_exercised(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [200, pytest.param(1000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [50, pytest.param(1000, marks=pytest.mark.soak)])
 def test_the_correct_raft_raises_no_alarm(seeds):
     lab.hunt(MyRaft, seeds=seeds).check()
 

@@ -73,13 +73,13 @@ def test_the_fixed_raft_passes_the_smallest_plan(reports, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [100, pytest.param(1000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [25, pytest.param(1000, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("members", [3, 5])
 def test_the_corrected_raft_survives(members, seeds):
     report = lab.hunt(adapt_raft(VERSIONS["ada-corrected"]), members=members, seeds=seeds)
     assert report.held, str(report)
-    assert report.counters["elections"] > 100
-    assert report.counters["commits"] > 500
+    assert report.counters["elections"] > seeds
+    assert report.counters["commits"] > 5 * seeds
 
 
 @pytest.mark.slow

@@ -10,6 +10,7 @@ from simswarm.lab.planning import PlanOptions, fit, generate_plan_for_seed
 from simswarm.lab.students import adapt_raft, glue
 from simswarm.lab.students.raft import Raft
 from simswarm.swarm.base.errors import InvalidSpec
+from tests.searches import sizes
 from tools.benchmarks import lab_raft
 from tools.benchmarks.lab_raft import MyRaft
 
@@ -34,17 +35,19 @@ def test_followers_may_learn_of_a_commit_from_a_slow_heartbeat(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("raft", [Raft, Resetting])
 @pytest.mark.parametrize("tick", [1, 400, 3000])
-def test_a_raft_that_counts_ticks_passes_at_any_pace(raft, tick, monkeypatch):
+@pytest.mark.parametrize("seeds", sizes(12))
+def test_a_raft_that_counts_ticks_passes_at_any_pace(seeds, raft, tick, monkeypatch):
     monkeypatch.setattr(glue, "TICK", tick)
-    lab.hunt(adapt_raft(raft), seeds=12, max_election_timeout=20 * tick, budget=0).check()
+    lab.hunt(adapt_raft(raft), seeds=seeds, max_election_timeout=20 * tick, budget=0).check()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("timeout", [8, 15, 60_000])
-def test_a_raft_with_timers_passes_at_any_pace(timeout, monkeypatch):
+@pytest.mark.parametrize("seeds", sizes(24))
+def test_a_raft_with_timers_passes_at_any_pace(seeds, timeout, monkeypatch):
     monkeypatch.setattr(lab_raft, "HEARTBEAT", timeout // 4)
     monkeypatch.setattr(lab_raft, "ELECTION", (timeout // 2, timeout))
-    lab.hunt(MyRaft, seeds=24, max_election_timeout=timeout, budget=0).check()
+    lab.hunt(MyRaft, seeds=seeds, max_election_timeout=timeout, budget=0).check()
 
 
 def test_followers_that_learn_of_commits_only_from_later_entries_are_found():

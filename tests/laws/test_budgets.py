@@ -50,7 +50,7 @@ def generate_outage(random: Random) -> Document:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scenarios", [15, pytest.param(300, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("scenarios", [4, pytest.param(300, marks=pytest.mark.soak)])
 def test_a_budget_that_fails_until_the_end_also_fails_for_the_event(scenarios):
     failures = 0
     for number in range(scenarios):

@@ -7,9 +7,21 @@ import pytest
 from simswarm.swarm.node import swarm_lifecycle
 from tests.laws.crash_points import CrashPoint, Trial, list_crash_points
 from tests.laws.durable_operations import CASES, ROTATE_KEY, Case
+from tests.searches import sample
 
+CASES_BY_NAME = {str(case): case for case in CASES}
 SAMPLE_SIZE = 5
-"""The approximate number of each case's crash points that the longer suite tries."""
+"""The approximate number of a case's crash points that the longer suite tries."""
+PAST_FINDINGS = (
+    "init-autolock-none-crash-n",
+    "join-manager-locked-m1-crash-n",
+    "promote-locked-m1-crash-n",
+    "leave-worker-m1-crash-n",
+    "leave-manager-n-crash-n",
+    "leave-manager-locked-n-crash-n",
+    "leave-manager-m1+m2+n-crash-n",
+)
+"""The cases in which a crash has left a disk unlocked, locked forever or partly deleted."""
 
 pytestmark = pytest.mark.slow
 
@@ -25,8 +37,9 @@ def check_crash_points(case: Case, points: list[CrashPoint]) -> None:
     assert outcomes.count("passed") > len(points) / 2
 
 
-@pytest.mark.parametrize("case", CASES, ids=str)
-def test_a_swarm_recovers_from_a_sample_of_crash_points(case):
+@pytest.mark.parametrize("name", sample(CASES_BY_NAME, pinned=PAST_FINDINGS))
+def test_a_swarm_recovers_from_a_sample_of_crash_points(name):
+    case = CASES_BY_NAME[name]
     points = list(list_crash_points(case))
     # With an odd stride, isolated and connected restarts alternate.
     stride = len(points) // SAMPLE_SIZE | 1

@@ -15,10 +15,11 @@ from simswarm.runner.expectations.checks import CHECKERS
 from tests.laws.laws import LAWS, check_phases, check_table
 from tests.laws.recoveries import generate_recovery
 from tests.laws.scenarios import generate_scenario
+from tests.searches import sample
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("examples", [3, pytest.param(500, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("examples", [1, pytest.param(500, marks=pytest.mark.soak)])
 def test_verdicts_obey_the_laws(examples):
     @given(st.randoms(use_true_random=False))
     @settings(max_examples=examples)
@@ -33,16 +34,20 @@ def test_verdicts_obey_the_laws(examples):
 
 
 @pytest.mark.slow
-def test_numbered_scenarios_obey_the_laws_and_decide_every_kind_of_expectation_both_ways():
+@pytest.mark.parametrize("number", sample(range(40), first=3))
+def test_a_numbered_scenario_obeys_the_laws(number):
+    random = Random(number)
+    scenario = generate_scenario(random)
+    run = simswarm.run(scenario)
+    violations = [violation for law in LAWS for violation in law(scenario, run, random)]
+    assert violations == [], f"python -m tests.laws --first {number} --scenarios 1"
+
+
+@pytest.mark.soak
+def test_numbered_scenarios_decide_every_kind_of_expectation_both_ways():
     results = []
     for number in range(100):
-        random = Random(number)
-        scenario = generate_scenario(random)
-        run = simswarm.run(scenario)
-        results += run.expectations
-        if number < 40:  # Most laws need further runs.
-            violations = [violation for law in LAWS for violation in law(scenario, run, random)]
-            assert violations == [], f"python -m tests.laws --first {number} --scenarios 1"
+        results += simswarm.run(generate_scenario(Random(number))).expectations
     for verdict in ("pass", "fail"):
         assert {result.kind for result in results if result.verdict == verdict} == set(CHECKERS)
     verdicts = Counter(result.verdict for result in results)
@@ -52,7 +57,7 @@ def test_numbered_scenarios_obey_the_laws_and_decide_every_kind_of_expectation_b
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scenarios", [20, pytest.param(200, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("scenarios", [5, pytest.param(200, marks=pytest.mark.soak)])
 def test_the_phases_of_recoveries_add_up_and_name_nearly_all_of_the_time(scenarios):
     seconds = Counter()
     for number in range(scenarios):

@@ -66,7 +66,7 @@ def generate_release(random: Random, defect: str | None, action: str) -> Documen
 @pytest.mark.slow
 @pytest.mark.parametrize("action", ACTIONS)
 @pytest.mark.parametrize("defect", DEFECTS)
-@pytest.mark.parametrize("scenarios", [3, pytest.param(40, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("scenarios", [1, pytest.param(40, marks=pytest.mark.soak)])
 def test_a_broken_release_never_passes(scenarios, defect, action):
     for number in range(scenarios):
         scenario = generate_release(Random(f"{number} {defect} {action}"), defect, action)
@@ -78,7 +78,7 @@ def test_a_broken_release_never_passes(scenarios, defect, action):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scenarios", [20, pytest.param(300, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("scenarios", [5, pytest.param(300, marks=pytest.mark.soak)])
 def test_a_sound_release_passes_despite_a_later_event(scenarios):
     for number in range(scenarios):
         random = Random(number)

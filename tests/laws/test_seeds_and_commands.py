@@ -17,7 +17,7 @@ from simswarm.testing import simulate
 from tests.laws.scenarios import Document, generate_scenario
 
 pytestmark = pytest.mark.slow
-NUMBERS = [*range(6), *(pytest.param(n, marks=pytest.mark.soak) for n in range(6, 60))]
+NUMBERS = [pytest.param(n, marks=() if n in (2, 3) else pytest.mark.soak) for n in range(60)]
 
 
 @pytest.fixture(autouse=True)

@@ -118,7 +118,7 @@ def find_false_phases(run: simswarm.Run) -> Iterator[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scenarios", [20, pytest.param(300, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("scenarios", [7, pytest.param(300, marks=pytest.mark.soak)])
 def test_each_phase_is_true_of_the_world(scenarios):
     seen = Counter()
     violations = {}

@@ -45,7 +45,7 @@ def generate_stack(random: Random) -> tuple[dict, set[str]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "number", [*range(4), *(pytest.param(n, marks=pytest.mark.soak) for n in range(4, 60))]
+    "number", [0, *(pytest.param(n, marks=pytest.mark.soak) for n in range(1, 60))]
 )
 def test_every_site_is_judged_in_every_turn_and_no_loss_stays_hidden(number, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

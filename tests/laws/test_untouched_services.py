@@ -73,7 +73,7 @@ def generate_scenario(random: Random) -> Document:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("scenarios", [20, pytest.param(500, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("scenarios", [5, pytest.param(500, marks=pytest.mark.soak)])
 def test_listing_an_untouched_service_changes_no_verdict(scenarios):
     seen = set()
     for number in range(scenarios):

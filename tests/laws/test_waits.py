@@ -11,6 +11,7 @@ import simswarm
 from simswarm.runner.interactive import NotConverged
 from simswarm.worlds.sim.network.profiles import PROFILES
 from tests.laws.scenarios import Document
+from tests.searches import sample
 
 TIMEOUT = 90
 STABLE = 5
@@ -49,7 +50,7 @@ def generate_swarm(random: Random, network: str) -> Document:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("network", PROFILES)
+@pytest.mark.parametrize("network", sample(PROFILES))
 @pytest.mark.parametrize("rounds", [1, pytest.param(10, marks=pytest.mark.soak)])
 def test_a_wait_agrees_with_the_expectation(network, rounds):
     verdicts = Counter()

@@ -153,7 +153,6 @@ def test_nothing_acknowledged_is_lost_over_a_few_kills(tmp_path: Path) -> None:
     kill_and_check(tmp_path, kills=4, seed=1)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kills", [15, pytest.param(50, marks=pytest.mark.soak)])
-def test_nothing_acknowledged_is_lost_over_many_kills(tmp_path: Path, kills: int) -> None:
-    kill_and_check(tmp_path, kills=kills, seed=2)
+@pytest.mark.soak
+def test_nothing_acknowledged_is_lost_over_many_kills(tmp_path: Path) -> None:
+    kill_and_check(tmp_path, kills=50, seed=2)

@@ -17,6 +17,7 @@ from simswarm.play.terminal import Terminal, run_script
 from simswarm.play.web.messages import PollRequest
 from simswarm.play.web.workspace import Workspace
 from simswarm.swarm.base.errors import ScenarioError
+from tests.searches import sample
 
 SECRET_WITHOUT_TARGET = (
     "docker service create --name db --constraint node.hostname==node2 --secret password-1 postgres"
@@ -101,7 +102,9 @@ async def type_in_terminal(lesson: Lesson | None, *lines: str) -> tuple[str, str
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("lesson", load_shipped_lessons(), ids=lambda lesson: lesson.name)
+@pytest.mark.parametrize(
+    "lesson", sample(load_shipped_lessons(), first=1), ids=lambda lesson: lesson.name
+)
 def test_going_to_the_middle_step_gives_the_digest_of_the_whole_lesson(lesson: Lesson) -> None:
     async def take_from(step: int) -> str:
         async with open_workspace(lesson) as workspace:

@@ -21,6 +21,7 @@ from simswarm.serve.session import MANUAL
 from simswarm.swarm.base.time import SECOND, Instant
 from tests.play.scripts import SWARM
 from tests.play.student import Student, take_lesson
+from tests.searches import sample
 
 LESSONS = load_shipped_lessons()
 NODE_IS_DOWN = {"cluster": "nodes.node3.status == 'down'"}
@@ -77,7 +78,7 @@ async def take_in_terminal(lesson: Lesson, *lines: str) -> tuple[str, str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("lesson", LESSONS, ids=[lesson.name for lesson in LESSONS])
+@pytest.mark.parametrize("lesson", sample(LESSONS), ids=lambda lesson: lesson.name)
 def test_ten_minutes_of_reading_before_each_step_do_not_change_the_session(
     lesson: Lesson, monkeypatch: pytest.MonkeyPatch
 ) -> None:

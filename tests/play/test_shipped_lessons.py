@@ -13,6 +13,7 @@ from simswarm.play.lessons import Lesson, load_lesson, load_shipped_lessons
 from simswarm.swarm.raft.log import Log
 from tests.paths import ROOT
 from tests.play.student import take_lesson
+from tests.searches import sample
 
 DOCS = ROOT / "docs" / "how-to"
 LESSONS = load_shipped_lessons()
@@ -33,7 +34,7 @@ async def complete(lesson: Lesson, *, seed: int = 1) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", sample([1, 2, 3]))
 @each_lesson
 def test_each_step_is_done_in_its_turn_and_the_session_replays(lesson: Lesson, seed: int) -> None:
     recording = asyncio.run(complete(lesson, seed=seed))
@@ -148,8 +149,8 @@ def test_the_teaching_page_names_every_lesson_in_order() -> None:
 @pytest.mark.parametrize(
     "seeds",
     [
-        pytest.param(range(4, 9), marks=pytest.mark.slow),
-        pytest.param(range(9, 109), marks=pytest.mark.soak),
+        pytest.param(range(4, 6), marks=pytest.mark.slow),
+        pytest.param(range(6, 109), marks=pytest.mark.soak),
     ],
 )
 def test_the_broken_release_of_the_lesson_never_stops_an_old_task(seeds: range) -> None:

@@ -16,6 +16,7 @@ from simswarm.runner.options import RunOptions
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.testing import scenarios
+from tests.searches import scale_examples
 
 ON_WORKERS = {"placement": {"constraints": ["node.role == worker"]}}
 
@@ -159,7 +160,7 @@ STACK = {
 
 
 @pytest.mark.slow
-@settings(max_examples=20)
+@settings(max_examples=scale_examples(20))
 @given(scenarios(stack=STACK, operations=False, min_events=2))
 def test_the_impact_is_what_the_engines_themselves_hold(example):
     runner = ScenarioRunner(simswarm.load_scenario(example.text), RunOptions(until=150 * SECOND))

@@ -16,6 +16,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.loading.write import format_scenario
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
+from tests.searches import sample
 
 
 def on(*constraints, **deploy):
@@ -191,7 +192,7 @@ def test_random_faults_still_hit_managers():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1, 6))
+@pytest.mark.parametrize("seed", sample(range(1, 6)))
 def test_turns_and_random_faults_never_take_two_managers_at_once(seed):
     run = simswarm.run(build("each(all)", managers=3, workers=1, nemesis=NEMESIS), seed=seed)
     faulty = set()

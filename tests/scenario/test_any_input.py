@@ -20,6 +20,7 @@ from simswarm.scenario.text.codes import EXPLANATIONS
 from tests.paths import DATA
 from tests.scenario.any_input import judge
 from tests.scenario.places import EVERYTHING, EXAMPLES
+from tests.searches import scale_examples
 
 STACK = Document((EXAMPLES / "docker-stack.yml").read_text(), "stack").data
 GOOD = [path.read_text() for path in sorted(EXAMPLES.glob("*.yaml"))]
@@ -71,7 +72,7 @@ def test_any_bytes_load_or_are_refused(tmp_path_factory, content):
 
 
 @pytest.mark.slow
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=scale_examples(150), deadline=None)
 @given(st.data())
 def test_corrupted_texts_load_or_are_refused(data):
     text = data.draw(st.sampled_from(GOOD + BAD)).replace("./docker-stack.yml", "{services: {}}")
@@ -113,7 +114,7 @@ def as_text(tree: Any) -> str:
 
 
 @pytest.mark.slow
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=scale_examples(30), deadline=None)
 @given(spoilt_trees())
 def test_corrupted_trees_load_or_are_refused(tree):
     judge(as_text(tree))

@@ -17,6 +17,7 @@ from simswarm.scenario.programs.traefik.faults import (
 )
 from simswarm.scenario.programs.traefik.settings import read_provider
 from tests.scenario.programs import traefik_tables as tables
+from tests.searches import sample
 from tests.serve.real_traefik import API, require_traefik, run_traefik, wait_for
 from tests.serve.served import served_in_thread
 
@@ -104,7 +105,7 @@ def test_traefik_drops_the_predicted_routers(version, tmp_path):
     compare([case.services for case in tables.CASES.values()], version, tmp_path)
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", sample(range(2)))
 def test_traefik_drops_the_predicted_routers_of_random_labels(version, seed, tmp_path):
     rng = random.Random(seed)
     compare([draw_services(rng) for _ in range(35)], version, tmp_path)

@@ -18,6 +18,7 @@ from simswarm.report.pipeline import CiOutcome, format_github_annotations, forma
 from simswarm.runner.results.bundle import Bundle
 from simswarm.swarm.base.errors import FailedPrecondition
 from simswarm.swarm.base.values import replace
+from tests.searches import sample
 
 pytestmark = pytest.mark.slow
 
@@ -83,7 +84,7 @@ def list_saved_failures():
 STEPS = [("1..2", "0,2"), ("3..3", "1,2"), ("1..3", "10"), ("3..3", "0"), ("1..2", "1")]
 
 
-@pytest.mark.parametrize("order", [(0, 1, 2, 3, 4), (4, 3, 2, 1, 0), (2, 1, 4, 0, 3)])
+@pytest.mark.parametrize("order", sample([(2, 1, 4, 0, 3), (0, 1, 2, 3, 4), (4, 3, 2, 1, 0)]))
 def test_only_further_seeds_and_values_need_to_be_named_in_any_order(sweep, order):
     sweep("once", 3, [0, 1, 2, 10])
     saved = set()

@@ -184,7 +184,7 @@ def assert_settings(scenario, raft):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("raft", FIXED_SETTINGS, ids=str)
-@pytest.mark.parametrize("examples", [8, pytest.param(300, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("examples", [2, pytest.param(300, marks=pytest.mark.soak)])
 def test_every_member_has_the_fixed_settings_and_passes(raft, examples):
     def has_fixed_pre_vote(members):
         for member in members.values():

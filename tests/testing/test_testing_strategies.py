@@ -18,6 +18,7 @@ from simswarm.swarm.base.errors import InvalidSpec, ScenarioError
 from simswarm.swarm.raft.raft import Raft
 from simswarm.testing import SETTINGS, faults, scenarios, simulate
 from simswarm.testing.workload import build_final_commands, drop_updates_if_disk_is_lost
+from tests.searches import scale_examples
 
 FAULT_ACTIONS = ("crash", "pause", "partition", "link", "slow", "disk", "clock")
 QUIET = settings(
@@ -44,7 +45,7 @@ secrets:
 
 @pytest.mark.slow
 @given(scenarios(managers=[1, 3, 5], workers=[0, 2]))
-@settings(max_examples=40)
+@settings(max_examples=scale_examples(40))
 def test_generated_scenarios_run_and_converge(scenario):
     run = simulate(scenario)
     assert run.verdict == "pass"
@@ -52,7 +53,7 @@ def test_generated_scenarios_run_and_converge(scenario):
 
 @pytest.mark.slow
 @given(st.data())
-@settings(max_examples=15)
+@settings(max_examples=scale_examples(15))
 def test_the_text_of_a_generated_scenario_is_complete(data):
     scenario = data.draw(scenarios())
     assert simswarm.run(scenario.text).digest == simulate(scenario).digest

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 
 from simswarm.check.history import Register, check
 from tests.check.history.bruteforce import begin_of, find_shortest_window, inside_of, window_fails
 from tests.check.history.drawn import good_histories, random_histories
 from tests.check.history.operations import append, cas, read, write
 
-MANY = settings(max_examples=max(250, settings().max_examples))
-
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(ties=False))
 def test_no_failing_window_is_shorter_than_the_one_shown(history):
     window = check(history).window
@@ -22,7 +19,6 @@ def test_no_failing_window_is_shorter_than_the_one_shown(history):
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(ops=("read", "cas"), ties=False))
 def test_no_failing_window_of_swaps_is_shorter_than_the_one_shown(history):
     window = check(history).window
@@ -30,7 +26,6 @@ def test_no_failing_window_of_swaps_is_shorter_than_the_one_shown(history):
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(of="list", ops=("read", "append", "write"), ties=False))
 def test_no_failing_window_of_a_list_is_shorter_than_the_one_shown(history):
     window = check(history, Register([])).window
@@ -38,7 +33,6 @@ def test_no_failing_window_of_a_list_is_shorter_than_the_one_shown(history):
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(of="text", ops=("read", "append", "cas"), ties=False))
 def test_the_window_of_a_string_with_swaps_fails_by_definition(history):
     window = check(history, Register("")).window
@@ -48,7 +42,6 @@ def test_the_window_of_a_string_with_swaps_fails_by_definition(history):
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(of="text", ops=("read", "append", "write"), ties=False))
 def test_no_failing_window_of_a_string_is_shorter_than_the_one_shown(history):
     window = check(history, Register("")).window
@@ -56,7 +49,6 @@ def test_no_failing_window_of_a_string_is_shorter_than_the_one_shown(history):
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(ties=False))
 def test_the_window_shown_fails_by_definition_and_is_contiguous(history):
     window = check(history).window

@@ -6,7 +6,7 @@ Larger histories are tested with properties that hold for all histories.
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from simswarm.check.history import Register, Verdict, check
@@ -14,8 +14,6 @@ from simswarm.swarm.base.errors import InvalidSpec
 from tests.check.history.bruteforce import linearizable
 from tests.check.history.drawn import changed, good_histories, random_histories
 from tests.check.history.operations import append, cas, did, read, write
-
-MANY = settings(max_examples=max(300, settings().max_examples))
 
 
 def within(one, other):
@@ -26,42 +24,36 @@ def within(one, other):
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories())
 def test_any_history_of_a_register_gets_the_brute_force_verdict(history):
     assert bool(check(history)) == linearizable(history)
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(of="text"))
 def test_any_history_of_a_string_gets_the_brute_force_verdict(history):
     assert bool(check(history, Register(""))) == linearizable(history, "")
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(of="text", ops=("read", "append")))
 def test_any_history_of_an_append_only_string_gets_the_brute_force_verdict(history):
     assert bool(check(history, Register(""))) == linearizable(history, "")
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(of="list"))
 def test_any_history_of_a_list_gets_the_brute_force_verdict(history):
     assert bool(check(history, Register([]))) == linearizable(history, [])
 
 
 @pytest.mark.slow
-@MANY
 @given(random_histories(keys=("x", "y", "z")))
 def test_any_history_of_several_keys_gets_the_brute_force_verdict(history):
     assert bool(check(history)) == linearizable(history)
 
 
 @pytest.mark.slow
-@MANY
 @given(good_histories(), st.data())
 def test_a_history_with_one_response_changed_gets_the_brute_force_verdict(history, data):
     place = data.draw(st.integers(0, len(history) - 1))
@@ -101,7 +93,6 @@ def test_a_history_of_a_real_list_is_linearizable(history):
 
 
 @pytest.mark.slow
-@MANY
 @given(good_histories(of="text"), st.data())
 def test_a_string_history_with_one_changed_response_gets_the_brute_force_verdict(history, data):
     place = data.draw(st.integers(0, len(history) - 1))

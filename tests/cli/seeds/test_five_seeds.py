@@ -19,6 +19,7 @@ from simswarm.cli.app import run as run_command
 from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.runner import ScenarioRunner
 from simswarm.swarm.base.errors import ScenarioError
+from tests.searches import scale_examples
 from tests.seed_scenarios import LUCKY, SOUND, SWARM, UNLUCKY_SEED, build_scenario
 
 
@@ -150,7 +151,9 @@ def scenarios_that_depend_on_placement(draw):
 @given(scenarios_that_depend_on_placement())
 @example(build_scenario(5, "w5", "m1"))  # a later seed is undecided
 @example(build_scenario(5, "w4", "m1"))  # a failure of the last seed, after an undecided one
-@settings(max_examples=6, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(
+    max_examples=scale_examples(6), suppress_health_check=[HealthCheck.function_scoped_fixture]
+)
 def test_the_verdict_of_a_plain_run_follows_from_those_of_its_seeds(capsys, scenario):
     verdicts = {seed: simswarm.run(scenario, seed).verdict for seed in range(1, 6)}
     failed = [seed for seed in verdicts if verdicts[seed] == "fail"]

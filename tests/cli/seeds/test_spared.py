@@ -12,6 +12,7 @@ import pytest
 import simswarm
 from simswarm.cli.app import run as run_command
 from simswarm.runner.results.coverage import FaultCoverage, find_spared, measure_coverage
+from tests.searches import sample
 
 LEADER = {"leader": True, "services": []}
 DB = {"leader": False, "services": ["db"]}
@@ -187,7 +188,7 @@ def test_isolating_the_only_manager_hits_its_replica():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", range(24))
+@pytest.mark.parametrize("number", sample(range(24)))
 def test_generated_stacks_agree_with_an_oracle(number):
     draw = random.Random(number)
     managers, workers = {"m1", "m2", "m3"}, {"w1", "w2", "w3"}

@@ -10,6 +10,7 @@ from simswarm.scenario.loading.write import format_locked_scenario
 from tests.hunt.swarm_mutants import GOSSIP_MUTANTS
 from tests.oracles import checks
 from tests.oracles.runner import CheckedRunner
+from tests.searches import sample
 
 CHANGING_NETWORKS = """\
 simswarm: 1
@@ -73,8 +74,9 @@ def test_a_hunt_finds_the_planted_bug(id, hunted, monkeypatch):
 
 
 @pytest.mark.slow
-def test_hunts_of_the_correct_code_pass(hunted):
-    assert list(hunted("", range(1, 3))) == []
+@pytest.mark.parametrize("seed", sample([1, 2]))
+def test_hunts_of_the_correct_code_pass(hunted, seed):
+    assert list(hunted("", [seed])) == []
 
 
 def test_every_invariant_of_gossip_has_a_bug_that_breaks_it():

@@ -3,6 +3,7 @@
 import pytest
 
 import simswarm
+from tests.searches import sizes
 
 pytestmark = pytest.mark.slow
 RELEASES = """
@@ -58,7 +59,8 @@ def test_the_settings_of_the_hint_keep_the_service_up():
     ],
     ids=["exits with an error", "stops first"],
 )
-def test_other_broken_releases_have_no_false_start(settings):
-    run = simswarm.run(RELEASES, seed=1, set=settings)
+@pytest.mark.parametrize("releases", sizes(100))
+def test_other_broken_releases_have_no_false_start(releases, settings):
+    run = simswarm.run(RELEASES, seed=1, set=settings | {"events.0.every.times": releases})
     assert QUIRK not in str(run.story())
     assert (run.verdict == "pass") == ("ignore" in settings.values())

@@ -11,6 +11,7 @@ from simswarm.swarm.base.trace.containers import ContainerRecord
 from simswarm.swarm.base.trace.faults import ProcessPaused, ProcessResumed
 from simswarm.testing import faults
 from simswarm.testing.drawn_faults import list_default_kinds
+from tests.searches import sample, scale_examples
 
 pytestmark = pytest.mark.slow
 ON_W1 = {"placement": {"constraints": ["node.hostname == w1"]}}
@@ -60,7 +61,7 @@ def test_the_managers_notice_only_a_freeze_beyond_the_heartbeat_timeout(length, 
     assert states == (["down", "ready"] if is_down else [])
 
 
-@settings(max_examples=25)
+@settings(max_examples=scale_examples(25))
 @given(at=st.integers(0, 9000), health=st.sampled_from(["3s", "never"]))
 def test_no_container_changes_on_a_frozen_machine(at, health):
     update = {"at": "1s", "update": {"service": "web", "image": "web:2"}, "may_fail": True}
@@ -107,7 +108,7 @@ def test_a_cluster_can_freeze_and_resume():
     assert f"{leader} freezes" in str(cluster.finish().story())
 
 
-@pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.parametrize("seed", sample(range(1, 9)))
 def test_the_swarm_recovers_from_a_nemesis_that_freezes(seed):
     pick = ["freeze", "crash", "partition", "pause"]
     scenario = build(

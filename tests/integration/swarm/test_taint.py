@@ -17,6 +17,7 @@ from simswarm.runner.runner import ScenarioRunner
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.effects import Deliver
 from simswarm.swarm.model.objects import Secret
+from tests.searches import sample
 
 SCENARIO = """
 simswarm: 1
@@ -57,7 +58,7 @@ class Taps:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(1, 7))
+@pytest.mark.parametrize("seed", sample(range(1, 7)))
 def test_a_secret_is_found_nowhere_else(seed: int, tmp_path: Any) -> None:
     runner = ScenarioRunner(
         load_scenario(SCENARIO.replace("SEED", f"{seed:06x}")),

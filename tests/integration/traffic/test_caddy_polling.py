@@ -13,6 +13,7 @@ from simswarm.scenario.redaction import redact
 from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.base.time import SECOND
 from tests.integration.traffic.traefik import SOCKET, load
+from tests.searches import sample
 
 IMAGE = "lucaslorentz/caddy-docker-proxy:2.10"
 UPSTREAMS = {"caddy": "shop.example", "caddy.reverse_proxy": "{{upstreams 80}}"}
@@ -117,7 +118,7 @@ def test_a_dead_task_on_another_node_gets_requests_until_the_next_poll(seconds: 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", sample(range(8)))
 def test_a_container_on_its_own_node_prompts_a_poll(seed: int) -> None:
     one_node = {"cluster": {"managers": 1, "workers": 0}}
     assert count_failures(build(web("m1"), **one_node), seed) <= 1
@@ -169,7 +170,7 @@ def test_events_come_from_the_node_of_the_socket(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", sample(range(3)))
 def test_a_lost_quorum_removes_the_routes_from_labels_until_it_returns(seed: int) -> None:
     events = [*LOST_QUORUM, {"at": "60s", "restart": ["m2", "m3"]}]
     services = {"named": web("w1", BY_NAME), "unlabelled": web("w1", {})}

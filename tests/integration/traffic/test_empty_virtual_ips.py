@@ -15,6 +15,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.worlds.sim.traffic.requests import REFUSED, TIMED_OUT, UNKNOWN_HOST
 from tests.integration.traffic.harness import failures, on, run
 from tests.paths import DATA
+from tests.searches import scale_examples
 
 pytestmark = pytest.mark.slow
 
@@ -44,7 +45,7 @@ def errors(done, start, end):
     at=st.integers(1000, 5000),
     timeout=st.integers(1, 8),
 )
-@settings(max_examples=12)
+@settings(max_examples=scale_examples(12))
 def test_an_optional_call_uses_up_the_time_of_its_request(loss, connections, at, timeout):
     events = [{"at": f"{at}ms", **loss}]
     done = call_cache(events, "30s", f"{timeout}s", optional=True, connections=connections)

@@ -14,6 +14,7 @@ from tests.integration.traffic.deployments import (
     list_verdicts,
     run,
 )
+from tests.searches import scale_examples
 
 TRAEFIK = {
     "image": "traefik:v3.6",
@@ -26,7 +27,7 @@ SITES = ("api", "blog", "shop")
 
 
 @pytest.mark.slow
-@settings(max_examples=20, deadline=None)
+@settings(max_examples=scale_examples(20), deadline=None)
 @given(st.sampled_from(list(CONFIGS)), st.sets(st.sampled_from(SITES)), st.booleans())
 def test_a_site_fails_exactly_if_its_own_backend_is_gone(tmp_path_factory, program, gone, is_once):
     folder = tmp_path_factory.mktemp("sites")

@@ -23,6 +23,7 @@ from simswarm.scenario.loading.load import load_scenario, read_document
 from simswarm.scenario.loading.write import format_locked_scenario
 from tests.live.validate.fabricated import IMAGE, OF_IMAGE, posing, saved
 from tests.report.records import record
+from tests.searches import scale_examples
 
 UPDATE = f"""\
 simswarm: 1
@@ -125,7 +126,7 @@ def test_containers_from_before_the_timeline_count_only_without_others(tmp_path,
 )
 @example(start=500, workers=0, replicas=1, event="scale: {web: 31}")
 @example(start=4000, workers=1, replicas=8, event="crash: w1")
-@settings(max_examples=8)
+@settings(max_examples=scale_examples(8))
 def test_the_start_of_a_burst_is_found_without_the_wait_for_the_engine(
     tmp_path_factory, start, workers, replicas, event
 ):

@@ -14,6 +14,7 @@ from simswarm.runner.interactive import NotConverged
 from simswarm.scenario.loading.write import format_flow_style, format_scenario_data
 from simswarm.swarm.base.errors import InvalidSpec, Unsupported
 from tests.paths import ROOT
+from tests.searches import sample
 
 STACK = ROOT / "scenarios/teaching/docker-stack.yml"
 
@@ -37,7 +38,7 @@ def busy(swarm):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", sample(range(5)))
 def test_the_scenario_of_a_recorded_swarm_reaches_the_same_state(seed):
     swarm = Cluster(managers=3, workers=2, seed=seed)
     busy(swarm)

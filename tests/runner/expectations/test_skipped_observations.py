@@ -11,6 +11,7 @@ from simswarm.runner.expectations.checker import ExpectationChecker
 from simswarm.runner.expectations.occurrences import Occurrences
 from simswarm.runner.runner import play
 from simswarm.scenario.loading.load import load_scenario
+from tests.searches import scale_examples
 
 SCENARIO = """
 simswarm: 1
@@ -64,7 +65,7 @@ def skip_nothing(patch):
 
 
 @pytest.mark.slow
-@settings(max_examples=6, deadline=None)
+@settings(max_examples=scale_examples(6), deadline=None)
 @given(st.sampled_from(EVENTS), st.integers(0, 30), st.integers(1, 1000))
 def test_a_run_that_skips_nothing_has_the_same_results(event, limit, seed):
     skipping = run(event, limit, seed)

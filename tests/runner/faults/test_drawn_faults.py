@@ -26,6 +26,7 @@ from simswarm.scenario.loading.load import load_locked, load_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.swarm.base.time import SECOND
+from tests.searches import scale_examples, sizes
 
 KINDS = tuple(FORMS)
 STACK = "stack: {services: {web: {image: nginx, deploy: {replicas: 4}}}}"
@@ -136,7 +137,7 @@ def instants(scenario: Scenario) -> list[int]:
 
 
 @pytest.mark.slow
-@settings(max_examples=60)
+@settings(max_examples=scale_examples(60))
 @given(scenarios, st.integers(0, 2**32))
 def test_a_majority_is_always_up_and_connected(scenario, seed):
     drawn = expand(scenario, seed)
@@ -273,8 +274,9 @@ def text(managers: int, quorum: str = "true") -> str:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("managers", [3, 5])
-def test_swarms_recover_from_every_nemesis_that_leaves_them_a_quorum(managers):
-    for seed in range(1, 7):
+@pytest.mark.parametrize("seeds", sizes(6))
+def test_swarms_recover_from_every_nemesis_that_leaves_them_a_quorum(seeds, managers):
+    for seed in range(1, seeds + 1):
         run = simswarm.run(text(managers), seed=seed)
         assert run.verdict == "pass", (seed, run.result["expectations"])
         assert run.result["marks"]["nemesis"] == 80.0

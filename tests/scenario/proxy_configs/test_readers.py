@@ -18,6 +18,7 @@ from tests.scenario.proxy_configs.examples import (
     read_proxy,
     write_files,
 )
+from tests.searches import scale_examples
 
 READERS = {"nginx": nginx, "caddy": caddy, "haproxy": haproxy}
 API = "location / { proxy_pass http://api; }\n"
@@ -163,7 +164,7 @@ def configurations(draw):
 
 
 @pytest.mark.slow
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=scale_examples(150), deadline=None)
 @given(configurations())
 def test_layout_and_comments_do_not_matter(configuration):
     program, hosts, text = configuration

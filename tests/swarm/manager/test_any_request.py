@@ -15,6 +15,7 @@ from simswarm.swarm.manager.routing import CallerRef
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec, TaskSpec
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import CallFailed, CreateService, Request, Result, ServiceResult
+from tests.searches import scale_examples
 from tests.swarm.wire.values import members, values
 from tools.components.bench import Bench
 
@@ -47,7 +48,7 @@ class Client:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", members(Request), ids=lambda kind: kind.__name__)
-@settings(max_examples=40)
+@settings(max_examples=scale_examples(40))
 @given(data=st.data())
 def test_any_request_has_one_response(kind, data):
     client = Client()

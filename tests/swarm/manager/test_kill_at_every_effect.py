@@ -23,6 +23,7 @@ from simswarm.swarm.raftmember.wal import is_segment_file
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire import codec
 from simswarm.swarm.wire.control import ServiceResult
+from tests.searches import sample
 from tests.swarm.manager.manager_group import Host, ManagerGroup, create
 
 TINY = RaftSettings(snapshot_interval=4, snapshot_keep=1, segment_bytes=400)
@@ -261,7 +262,7 @@ def kill_in_every_way(n: int) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("start", [1, 2, 3, 4])
+@pytest.mark.parametrize("start", sample([1, 2, 3, 4]))
 def test_whatever_effect_a_manager_is_killed_at_nothing_acknowledged_is_lost(start):
     n = start
     while kill_in_every_way(n):
@@ -270,9 +271,10 @@ def test_whatever_effect_a_manager_is_killed_at_nothing_acknowledged_is_lost(sta
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("start", sample([1, 2, 3, 4]))
 @pytest.mark.parametrize("variant", WRITES)
-def test_whatever_write_fails_nothing_acknowledged_is_lost(variant):
-    n = 1
+def test_whatever_write_fails_nothing_acknowledged_is_lost(variant, start):
+    n = start
     while happen(variant, n).met:
-        n += 1
+        n += 4
     assert n > 90

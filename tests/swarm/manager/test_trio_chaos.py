@@ -11,6 +11,7 @@ from simswarm.swarm.model.config import RaftSettings
 from simswarm.swarm.model.objects import Service
 from simswarm.swarm.store.tables import KINDS
 from simswarm.swarm.wire.control import ServiceResult
+from tests.searches import scale_examples
 from tests.swarm.manager.manager_group import ManagerGroup, create
 
 NAMES = ["m1", "m2", "m3"]
@@ -140,7 +141,7 @@ class Watcher:
 
 
 @pytest.mark.slow
-@settings(max_examples=160)
+@settings(max_examples=scale_examples(160))
 @given(st.integers(0, 1000), logs, st.lists(actions, max_size=40))
 @example(0, RaftSettings(), [("call", "m2"), ("cut", ("m1", "m2")), ("wait", 1)])
 def test_mgr13_nothing_acknowledged_is_lost_and_all_managers_end_equal(seed, raft, script):

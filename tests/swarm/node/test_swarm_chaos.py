@@ -15,6 +15,7 @@ from simswarm.swarm.model.objects import Node, NodeState, Task
 from simswarm.swarm.model.objects import TaskState as S
 from simswarm.swarm.model.specs import ContainerSpec, Replicated, ServiceSpec, TaskSpec
 from simswarm.swarm.wire.control import CreateService, ServiceResult
+from tests.searches import sample
 from tests.swarm.node.swarm import Swarm
 
 REPLICAS = 7
@@ -50,7 +51,7 @@ def calm(swarm: Swarm) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", sample(range(12)))
 def test_swarm_recovers_from_anything_once_it_is_left_alone(seed):
     swarm = Swarm(managers=3, workers=3, seed=seed)
     swarm.run(8 * SECOND)

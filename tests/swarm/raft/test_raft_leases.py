@@ -34,7 +34,7 @@ def test_the_runs_have_enough_leases_and_leader_changes_to_be_meaningful():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("groups", [20, pytest.param(200, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("groups", [5, pytest.param(200, marks=pytest.mark.soak)])
 def test_groups_serve_no_stale_read_in_longer_runs(groups):
     for seed in range(100, 100 + groups):
         run(seed)

@@ -10,6 +10,7 @@ from itertools import islice
 import pytest
 
 from simswarm.swarm.raft import InstallSnapshot, Log, RawNode, TimeoutNow
+from tests.searches import sizes
 from tests.swarm.raft.search import runs
 from tests.swarm.raft.search.__main__ import main
 from tests.swarm.raft.search.group import Group
@@ -25,9 +26,10 @@ def test_a_few_runs_obey_every_law():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("count", sizes(500))
 @pytest.mark.parametrize("seed", range(1, 7))
-def test_runs_with_fixed_seeds_obey_every_law(seed):
-    assert_no_failure(seed, count=500)
+def test_runs_with_fixed_seeds_obey_every_law(seed, count):
+    assert_no_failure(seed, count)
 
 
 def test_a_deposed_leader_that_missed_an_addition_does_not_stall_the_group():
@@ -84,7 +86,7 @@ def test_the_command_exits_with_0_without_a_failure(capsys):
 @pytest.mark.slow
 def test_the_printed_command_repeats_a_failure(monkeypatch, capsys):
     monkeypatch.setattr(Log, "is_up_to_date", lambda log, index, term: index >= log.last_index)
-    assert main(["--seed", "1", "--seconds", "60"]) == 1
+    assert main(["--seed", "8", "--seconds", "60"]) == 1  # This seed finds the bug early.
     heading, *report = capsys.readouterr().out.splitlines()
     assert not heading.startswith("Run 1 ")
     assert report[0] == "Violated law: only an up-to-date log gets a vote"

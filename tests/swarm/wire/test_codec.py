@@ -17,6 +17,7 @@ from simswarm.swarm.wire.ca import CertificateRequested
 from simswarm.swarm.wire.codec import LogRecord, Message, Proposal
 from simswarm.swarm.wire.control import CreateService, RemoveService
 from simswarm.swarm.wire.dispatcher import Heartbeat
+from tests.searches import scale_examples
 from tests.swarm.wire.values import members, values
 
 MESSAGES = members(Message)
@@ -37,7 +38,10 @@ def test_there_are_as_many_tags_as_messages():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("message", MESSAGES, ids=lambda message: message.__name__)
-@settings(max_examples=20, suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large])
+@settings(
+    max_examples=scale_examples(20),
+    suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
+)
 @given(st.data())
 def test_a_message_comes_back_equal_and_with_the_same_bytes(message, data):
     sent = data.draw(values(message))
@@ -131,7 +135,7 @@ def test_an_invalid_message_is_refused(frame):
         codec.decode(frame)
 
 
-@settings(max_examples=300)
+@settings(max_examples=scale_examples(300))
 @given(st.data())
 @pytest.mark.slow
 def test_damaged_frames_decode_or_are_refused(data):

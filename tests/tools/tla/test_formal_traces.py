@@ -13,6 +13,7 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.swarm.base.errors import Unsupported
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.raft import Entry, EntryKind
+from tests.searches import sample
 from tools.tla.__main__ import main
 from tools.tla.export import record_raft_events
 from tools.tla.module import EntryPayloadIds, Event
@@ -106,7 +107,7 @@ def test_the_runs_contain_the_intended_events() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [SHORT, *(slow(name) for name in RUNS if name != SHORT)])
+@pytest.mark.parametrize("name", sample(RUNS))
 def test_a_run_follows_the_specification(name: str, judge: Judge) -> None:
     events = events_of(name)
     accepted, said = judge(events)
@@ -122,7 +123,7 @@ def test_observing_changes_nothing() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [3, 4])
+@pytest.mark.parametrize("seed", sample([3, 4]))
 def test_runs_with_random_faults_follow_the_specification(seed: int, judge: Judge) -> None:
     text = (HEAD + ANYTHING).replace("workers: 1}", f"workers: 1, {TINY}}}")
     accepted, said = judge(record_raft_events(load_scenario(text, {"seed": seed})).events)

@@ -23,6 +23,7 @@ from tests.docker.client import real_client
 from tests.docker.client.command_lines import CASES, FILES, drawn_lines
 from tests.docker.client.service_lines import drawn_service_lines
 from tests.docker.client.stack_lines import STACKS, drawn_stack_lines
+from tests.searches import sizes
 from tests.worlds.live.real_swarm import (
     Answer,
     Outcome,
@@ -137,10 +138,11 @@ def test_the_recorded_flags_are_those_of_the_client(client: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seeds", sizes(CASES))
 def test_command_lines_do_what_docker_does(
-    swarms: RealSwarms, monkeypatch: pytest.MonkeyPatch
+    swarms: RealSwarms, monkeypatch: pytest.MonkeyPatch, seeds: int
 ) -> None:
-    _compare(swarms, [*FOUND, *_drawn(range(CASES))], monkeypatch)
+    _compare(swarms, [*FOUND, *_drawn(range(seeds))], monkeypatch)
 
 
 @pytest.mark.soak
