@@ -14,6 +14,7 @@ from pathlib import Path
 import simswarm
 from simswarm.cli.show import format_run_command
 from simswarm.report.story.story import Story
+from simswarm.report.viewer.page import Page
 from simswarm.scenario.shipped import list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace.scenario import EventFired
@@ -48,16 +49,19 @@ def find_opening_time(run: simswarm.Run) -> float:
     return next(told, fired) / SECOND
 
 
+def build_page(name: str, run: simswarm.Run) -> Page:
+    """Return the viewer page of a demo's run, with links to the rest of the site."""
+    # By default, the page would tell the reader to replay a bundle that only this process has.
+    run.command = format_run_command(name, "--seed", run.seed)
+    page = run.view(at=find_opening_time(run), predict=True)
+    return replace(page, html=page.html.replace("<body>", f"<body>\n{NAVIGATION}", 1))
+
+
 def write_gallery(site: Path) -> None:
     """Simulate each demo, and save its page as `docs/gallery/NAME.html`."""
     folder = site / "docs" / "gallery"
     for name, path in list_gallery_scenarios().items():
-        run = simswarm.run(path)
-        # By default, the page would tell the reader to replay a bundle that only this process has.
-        run.command = format_run_command(name, "--seed", run.seed)
-        page = run.view(at=find_opening_time(run), predict=True)
-        linked = replace(page, html=page.html.replace("<body>", f"<body>\n{NAVIGATION}", 1))
-        linked.save(folder / f"{name}.html")
+        build_page(name, simswarm.run(path)).save(folder / f"{name}.html")
 
 
 def main() -> None:

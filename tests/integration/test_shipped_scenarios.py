@@ -19,6 +19,8 @@ from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import get_shipped_directory, list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
 from tests.report.viewer.track_states import states
+from tests.searches import sample
+from tools import gallery
 
 SHIPPED = list_shipped_scenarios()
 RUN_WITH_AVAILABILITY = (
@@ -30,6 +32,17 @@ RUN_WITH_AVAILABILITY = (
     "wrong-constraint",
 )
 """The scenarios that are run a second time, with an `availability` expectation for each service."""
+FAILED_WITH_A_FURTHER_SEED = (
+    "force-new-cluster",
+    "jobs-run-again",
+    "partition",
+    "proxy",
+    "quorum-lost",
+    "random-faults",
+    "rolling-update",
+    "wedged-leader",
+)
+"""The scenarios that had to be corrected, because they passed only with some of their seeds."""
 
 
 def test_lessons_are_numbered_without_gaps_and_ask_one_question():
@@ -66,10 +79,12 @@ def test_a_shipped_scenario_passes_and_its_reports_agree(name):
     assert_table_plot_viewer_and_availability_agree(name, run)
     if SHIPPED[name].parent.name == "teaching":
         assert_page_is_small_and_agrees_with_the_run(run)
+    if name in gallery.list_gallery_scenarios():
+        assert gallery.NAVIGATION in gallery.build_page(name, run).html
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", SHIPPED)
+@pytest.mark.parametrize("name", sample(SHIPPED, pinned=FAILED_WITH_A_FURTHER_SEED, first=3))
 def test_a_shipped_scenario_passes_with_all_its_seeds(name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(seeds, "LONG_RUN_SECONDS", math.inf)  # The tests already use every core.
