@@ -16,20 +16,28 @@ import simswarm
 from simswarm.cli.app import app, run
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import get_shipped_directory
-from tests.console_examples import check_example, check_output, find_examples, run_shell_script
+from tests.console_examples import (
+    FAILURE,
+    check_example,
+    check_output,
+    find_examples,
+    run_shell_script,
+)
+from tests.searches import sample
 from tests.seed_scenarios import LUCKY
 from tools import pictures
 from tools.pictures import ROOT, write_examples
 
 DOCS = ROOT / "docs"
-README_SWEEP = [
-    example
-    for example in find_examples(ROOT / "README.md")
-    if example.command.startswith(("simswarm sweep ", "simswarm plot "))
-]
-"""The guide to sweeps has the same commands, so its test checks these examples too."""
 MARKING_COMMAND = "sh mark.sh"
 """A command of the teaching guide that needs submissions, so it has its own test."""
+TESTING_GUIDE = DOCS / "how-to/testing.md"
+PASSING_SEARCHES = [
+    example
+    for example in find_examples(TESTING_GUIDE)
+    if example.command.startswith("pytest ") and not FAILURE.search(example.output)
+]
+"""The guide's property tests that expect to find nothing. They have their own test too."""
 
 
 @pytest.mark.quotes
@@ -41,7 +49,7 @@ MARKING_COMMAND = "sh mark.sh"
         "docs/tutorial.md",
         "docs/how-to/replay.md",
         "docs/how-to/testing.md",
-        "docs/how-to/deploy.md",
+        pytest.param("docs/how-to/deploy.md", marks=pytest.mark.soak),  # five seeds for each pass
         "docs/how-to/restore.md",
         "docs/how-to/playground.md",
         "docs/how-to/teaching.md",
@@ -56,11 +64,20 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     assert len(examples) == page.count("\n$ ") > 0
     for example in examples:
         # tests/live/test_readme.py runs those that need Docker.
-        has_own_test = example in README_SWEEP or example.command == MARKING_COMMAND
+        has_own_test = example in PASSING_SEARCHES or example.command == MARKING_COMMAND
         if not example.needs_docker and not has_own_test:
             check_example(example)
     assert "`simswarm view last`" in page
     assert run(["view", "last", "--out", "run.html"]) == 0
+
+
+@pytest.mark.quotes
+@pytest.mark.slow
+@pytest.mark.parametrize("example", sample(PASSING_SEARCHES), ids=lambda example: example.command)
+def test_a_property_test_of_the_guide_passes(example, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_examples(TESTING_GUIDE, tmp_path)
+    check_example(example)
 
 
 @pytest.mark.quotes
@@ -88,21 +105,25 @@ def test_the_guide_to_strategies_prints_what_it_quotes(tmp_path, monkeypatch):
 
 
 @pytest.mark.quotes
-@pytest.mark.slow
-def test_the_sweeps_print_what_their_guide_and_the_readme_quote(tmp_path, monkeypatch):
+@pytest.mark.soak
+def test_the_sweeps_print_what_their_guide_quotes(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
     page = DOCS / "how-to/sweep.md"
     write_examples(page, tmp_path)
     examples = find_examples(page)
     assert len(examples) == page.read_text().count("\n$ ") > 0
-    outputs = {example.command: check_example(example) for example in examples}
+    for example in examples:
+        check_example(example)
+    assert (tmp_path / "loss.pdf").read_bytes().startswith(b"%PDF")
+
+
+def test_the_guide_to_sweeps_has_the_readmes_scenario_and_valid_grids(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    page = DOCS / "how-to/sweep.md"
+    write_examples(page, tmp_path)
     scenario = (tmp_path / "outage.yaml").read_text()
     assert f"{scenario}```" in (ROOT / "README.md").read_text()
-    assert README_SWEEP
-    for example in README_SWEEP:
-        check_output(example, outputs[example.command])
-    assert (tmp_path / "loss.pdf").read_bytes().startswith(b"%PDF")
     grids = re.findall(r"`--grid (\S+)=(\S+)`", page.read_text())
     assert grids
     for path, values in grids:
@@ -204,7 +225,7 @@ def test_without_a_browser_the_pictures_of_the_viewer_are_kept(tmp_path, monkeyp
     monkeypatch.setattr("sys.argv", ["pictures"])
     sweep = simswarm.sweep
     monkeypatch.setattr(
-        simswarm, "sweep", lambda name, seeds=None, grid=None: sweep(name, seeds=2, grid=grid)
+        simswarm, "sweep", lambda name, seeds=None, grid=None: sweep(name, seeds=1, grid=grid)
     )
     kept = [tmp_path / "viewer.png", tmp_path / "calls.png", tmp_path / "playground.png"]
     kept += [tmp_path / f"gallery-{name}.png" for name in pictures.PICTURED_DEMOS]

@@ -94,7 +94,7 @@ def test_the_other_public_names_work_with_their_extras(environment, tmp_path):
     check_with_pytest(environment, tmp_path, "with_extras.py", PYTHONPATH=extras)
 
 
-@pytest.mark.slow
+@pytest.mark.soak  # It repeats other tests, for the operating systems that they skip.
 def test_the_smoke_test_passes(environment):
     extras = str(environment / EXTRAS)
     run([environment / "bin/python", "tests/smoke.py"], ROOT, PYTHONPATH=extras)

@@ -14,6 +14,8 @@ from tests.paths import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore")]
 NOTEBOOKS = ROOT / "notebooks"
+long_study = pytest.mark.soak
+"""Marks a notebook whose claims need all of its many runs. `make update` checks it too."""
 
 
 class Notebook:
@@ -152,6 +154,7 @@ def test_a_promise_that_one_run_keeps_is_broken_by_other_seeds():
     assert all(lesson.solved.values())
 
 
+@long_study
 def test_a_leader_crash_delays_the_autoscaler_by_a_command_timeout():
     lesson = Notebook("05").run()
     requests = lesson.list_requests(lesson.baseline)
@@ -165,6 +168,7 @@ def test_a_leader_crash_delays_the_autoscaler_by_a_command_timeout():
     assert all(lesson.solved.values())
 
 
+@long_study
 def test_packing_with_replicas_apart_avoids_fragmentation_and_outages():
     lesson = Notebook("06").run()
     means, errors = lesson.means, lesson.errors
@@ -185,6 +189,7 @@ def test_packing_with_replicas_apart_avoids_fragmentation_and_outages():
     assert all(lesson.solved.values())
 
 
+@long_study
 def test_a_larger_swarm_converges_later_only_with_packet_loss():
     lesson = Notebook("07").run()
     lossless, _, lossy = lesson.medians.T.to_numpy()
@@ -213,6 +218,7 @@ def test_a_larger_swarm_converges_later_only_with_packet_loss():
     assert all(lesson.solved.values())
 
 
+@long_study
 def test_a_search_refutes_only_unsafe_quorums_and_may_miss_some():
     lesson = Notebook("08").run()
     assert "fail" not in lesson.verdicts

@@ -29,7 +29,7 @@ def test_recorded_requests_get_the_recorded_responses(tmp_path):
     assert f"x-digest: {simswarm.run(file).digest}\n" in file.read_text()
 
 
-@pytest.mark.slow
+@pytest.mark.soak  # It repeats all requests of the test above.
 def test_the_real_client_prints_what_it_printed_with_a_real_engine(client):
     player = play(client)
     assert unexplained(player) == []

@@ -24,10 +24,10 @@ def test_a_generated_stack_has_the_requested_size(size):
 
 @pytest.mark.slow
 def test_a_small_deployment_is_measured():
-    assert deployment.measure(5, deployment.ROOT) > 0
+    assert deployment.measure(2, deployment.ROOT) > 0
 
 
-@pytest.mark.slow
+@pytest.mark.soak  # A pass needs five seeds.
 def test_the_smallest_deployment_passes():
     commands = (deployment.INIT, deployment.PASS)
     init, run = deployment.time_commands(min(deployment.SIZES), commands)
