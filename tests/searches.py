@@ -19,11 +19,13 @@ def sample(cases, *, pinned=(), first=0):
     """Return a test's parameters, of which all but every fourth are marked `soak`.
 
     Args:
-        cases: The values of one parameter.
+        cases: The plain values of one parameter, without `pytest.param`.
         pinned: Further cases for the regular suites, such as those that have found a bug.
-        first: The index of the first case that they keep. Tests of the same cases should differ.
+        first: The index of the first case that they keep, from 0 to 3.
     """
-    cases = list(cases)
+    cases, pinned = list(cases), list(pinned)
+    if first not in range(limit := min(STRIDE, len(cases))):
+        raise ValueError(f"expected `first` to be at least 0 and below {limit}, found {first}")
     if unknown := [case for case in pinned if case not in cases]:
         raise ValueError(f"expected each pinned case to be a case of the search, found {unknown}")
     kept = [*cases[first::STRIDE], *pinned]
@@ -36,7 +38,11 @@ def sizes(count):
 
 
 def scale_examples(count):
-    """Return the `max_examples` of a property test that the soak runs with `count` examples."""
+    """Return the `max_examples` of a property test that the soak runs with `count` examples.
+
+    The soak selects only tests that have `@given` themselves. If an inner function has it, give the
+    test a parameter with `sizes` instead.
+    """
     return count if IS_SOAK else _quarter(count)
 
 
