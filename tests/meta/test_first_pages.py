@@ -29,6 +29,12 @@ from tools import pictures
 from tools.pictures import ROOT, write_examples
 
 DOCS = ROOT / "docs"
+README_SWEEP = [
+    example
+    for example in find_examples(ROOT / "README.md")
+    if example.command.startswith(("simswarm sweep ", "simswarm plot "))
+]
+"""These have their own test: only the guide to sweeps quotes what decides their exit codes."""
 MARKING_COMMAND = "sh mark.sh"
 """A command of the teaching guide that needs submissions, so it has its own test."""
 TESTING_GUIDE = DOCS / "how-to/testing.md"
@@ -64,7 +70,9 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
     assert len(examples) == page.count("\n$ ") > 0
     for example in examples:
         # tests/live/test_readme.py runs those that need Docker.
-        has_own_test = example in PASSING_SEARCHES or example.command == MARKING_COMMAND
+        has_own_test = (
+            example in (*README_SWEEP, *PASSING_SEARCHES) or example.command == MARKING_COMMAND
+        )
         if not example.needs_docker and not has_own_test:
             check_example(example)
     assert "`simswarm view last`" in page
@@ -102,6 +110,19 @@ def test_the_guide_to_strategies_prints_what_it_quotes(tmp_path, monkeypatch):
     run_example, explain_example = find_examples(page)
     check_example(run_example)
     check_example(explain_example)
+
+
+@pytest.mark.quotes
+@pytest.mark.slow
+def test_the_sweep_of_the_readme_prints_what_it_and_the_guide_quote(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
+    page = DOCS / "how-to/sweep.md"
+    write_examples(page, tmp_path)
+    in_guide = {example.command: example for example in find_examples(page)}
+    assert README_SWEEP
+    for example in README_SWEEP:
+        check_output(example, check_example(in_guide[example.command]))
 
 
 @pytest.mark.quotes
