@@ -22,14 +22,14 @@ STEPS = [5, pytest.param(1, marks=pytest.mark.soak)]
 
 
 def kill_at_every_effect(settings, node, lose, step=1):
-    """Until the run is over before the effect comes; returns how many there were."""
+    """Kill a member at ever later effects, and return the number of the last one that occurred."""
     count = 1
     while True:
         crash_on_event = CrashOnEvent(0, node, "effect", lose, 60, count)
         outcome = play(Plan(**settings, faults=(crash_on_event,)))
         assert outcome.verdict == PASSED, (count, outcome.invariant, outcome.message)
         if not outcome.counters.get("effect"):
-            return count
+            return count - step
         count += step
 
 

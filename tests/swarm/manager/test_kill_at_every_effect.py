@@ -277,4 +277,4 @@ def test_whatever_write_fails_nothing_acknowledged_is_lost(variant, start):
     n = start
     while happen(variant, n).met:
         n += 4
-    assert n > 90
+    assert n - 4 >= 90  # the last write that has failed
