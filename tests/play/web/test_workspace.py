@@ -172,21 +172,28 @@ def test_step_silently_stops_at_what_the_layer_draws(server, layer, command, eve
     assert server.read_screen() == screen
 
 
+def wait_for_story(server, words):
+    """Return the story once it has these words. On a busy machine, it lags behind the commands."""
+
+    def read_story():
+        return [text for _, text, *_ in server.call("poll")["run"]["story"]]
+
+    wait_until(lambda: any(words in text for text in read_story()))
+    return read_story()
+
+
 def test_the_story_names_a_failed_command_once_and_in_full(server):
     server.run("docker swarm init; sim event '{docker: service rm nothing}'; sleep 1")
-    (line,) = [text for _, text, *_ in server.call("poll")["run"]["story"] if "nothing" in text]
+    (line,) = [text for text in wait_for_story(server, "nothing") if "nothing" in text]
     assert line.startswith("docker service rm nothing failed: ")
 
 
 def test_the_story_leaves_out_typed_commands_and_names_only_the_cause_of_a_failed_request(server):
-    def read_story():
-        return [text for _, text, *_ in server.call("poll")["run"]["story"]]
-
     server.run("docker swarm init; docker service create -p 80:80 --name web nginx; sleep 5")
-    earlier = read_story()
+    earlier = wait_for_story(server, "the web task is running")
     assert "web is deployed: 1 task of nginx:latest" in earlier
     server.run("docker service rm nothing; curl node1; curl node1:81")
-    wait_until(lambda: "node1:81" in read_story()[-1])
+    story = wait_for_story(server, "node1:81")
     cause = "connection refused (node1 knows no task behind port 81)"
-    assert read_story() == [*earlier, f"the request to node1:81 fails: {cause}"]
+    assert story == [*earlier, f"the request to node1:81 fails: {cause}"]
     assert [text for text in earlier if "docker" in text] == []
