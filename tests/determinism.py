@@ -3,13 +3,13 @@
     python -m tests.determinism              the matrix (part of the longer suite)
     python -m tests.determinism JOB FILE…    one process's digests, as JSON (what the matrix calls)
 
-Every shipped scenario is run once, for a baseline and a bundle. The baseline must equal the pinned
-results and stories (see `digests.py`). Then a quarter of the scenarios is run with the full trace,
-stopped at random moments and continued as a fork with nothing injected; and the bundles of another
-quarter are replayed with `--verify`. Each of the two has its own PYTHONHASHSEED, the scenarios in
-reverse order, and another supported Python if this machine has one (in a virtual environment, kept
-in .venvs/). A few scenarios are also run and replayed in a process of their own, and must give
-another digest with another seed. Two processes run at a time.
+A quarter of the shipped scenarios is run once, for a baseline and a bundle. The baseline must equal
+the pinned results and stories (see `digests.py`), which `test_shipped_scenarios.py` checks for all.
+Then these scenarios are run with the full trace, stopped at random moments and continued as a fork
+with nothing injected; and their bundles are replayed with `--verify`. Each of the two has its own
+PYTHONHASHSEED, the scenarios in reverse order, and another supported Python if this machine has one
+(in a virtual environment, kept in .venvs/). A few scenarios are also run and replayed in a process
+of their own, and must give another digest with another seed. Two processes run at a time.
 
 With SIMSWARM_LONG=1 (`make soak`) every scenario gets every comparison and more forks, and each
 condition is also changed alone, which shows the cause of a difference.
@@ -209,11 +209,11 @@ def matrix(files: list[str]) -> int:
     """Make all comparisons; return 0 if all held."""
     mine = sys.executable
     if IS_LONG:
-        to_fork = to_replay = files[::-1]
         few = files
     else:
-        to_fork, to_replay = files[::4][::-1], files[1::4][::-1]
-        few = files[2::28]
+        files = files[::4]
+        few = files[::7]
+    backwards = files[::-1]
     moments = random.Random(1)
     shares = [f"{moments.random():.6f}" for _ in range(FORKS)]
     with tempfile.TemporaryDirectory() as bundles, ThreadPoolExecutor(PROCESSES) as processes:
@@ -226,11 +226,11 @@ def matrix(files: list[str]) -> int:
         others = [*versions.items(), ("as here", mine), ("as here", mine)]
         version, python = others[0]
         same[f"Python {version}, PYTHONHASHSEED 1, full trace, {FORKS} forks"] = table.start(
-            python, "1", "played", to_fork, "--level", "full", "--fork-shares", *shares
+            python, "1", "played", backwards, "--level", "full", "--fork-shares", *shares
         )
         version, python = others[1]
         same[f"Python {version}, PYTHONHASHSEED random, replay --verify"] = table.start(
-            python, "random", "replayed", to_replay
+            python, "random", "replayed", backwards
         )
         if IS_LONG:
             same["PYTHONHASHSEED 1"] = table.start(mine, "1", "played", files)

@@ -23,13 +23,17 @@ def sample(cases, *, pinned=(), first=0):
         pinned: Further cases for the regular suites, such as those that have found a bug.
         first: The index of the first case that they keep, from 0 to 3.
     """
-    cases, pinned = list(cases), list(pinned)
+    cases = list(cases)
     if first not in range(limit := min(STRIDE, len(cases))):
         raise ValueError(f"expected `first` to be at least 0 and below {limit}, found {first}")
+    return keep(cases, [*cases[first::STRIDE], *pinned])
+
+
+def keep(cases, pinned):
+    """Return a test's parameters, of which all but the `pinned` ones are marked `soak`."""
     if unknown := [case for case in pinned if case not in cases]:
         raise ValueError(f"expected each pinned case to be a case of the search, found {unknown}")
-    kept = [*cases[first::STRIDE], *pinned]
-    return [pytest.param(case, marks=() if case in kept else pytest.mark.soak) for case in cases]
+    return [pytest.param(case, marks=() if case in pinned else pytest.mark.soak) for case in cases]
 
 
 def sizes(count):

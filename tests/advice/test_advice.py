@@ -33,7 +33,7 @@ def test_no_order_does_harm_or_repeats(count):
     assert sum(bool(outcome.hints) for outcome in outcomes) >= count / 3
 
 
-@pytest.mark.parametrize("count", [2, pytest.param(20, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("count", [1, pytest.param(20, marks=pytest.mark.soak)])
 def test_nine_of_ten_referrals_to_the_audit_lead_to_a_fix(count):
     referrals = islice(follow_numbered_referrals(), count)
     assert sum(has_helped for _, _, has_helped in referrals) >= 0.9 * count

@@ -16,7 +16,9 @@ from tests.advice.stacks import generate_stack
     ("number", "obeyed"),
     [
         pytest.param(5, ["audit"], id="unpinned database"),
-        pytest.param(3, ["replicas", "label"], id="single replicas behind Traefik"),
+        pytest.param(
+            3, ["replicas", "label"], id="single replicas behind Traefik", marks=pytest.mark.soak
+        ),
     ],
 )
 def test_the_hints_lead_from_init_to_a_pass(tmp_path, number, obeyed):

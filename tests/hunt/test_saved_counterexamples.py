@@ -60,7 +60,8 @@ def save_from_pytest(managers: int) -> Path:
     ("save", "managers", "defect"),
     [
         (save_from_hunt, 3, "never restarted"),
-        (save_from_hunt, 1, "never restarted"),
+        # The other cases have this defect, and this size of the swarm.
+        pytest.param(save_from_hunt, 1, "never restarted", marks=pytest.mark.soak),
         (save_from_hunt, 1, "restarted after an hour"),
         (save_from_pytest, 1, "never restarted"),
     ],

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 
+import msgspec
 import pytest
 
 import simswarm
@@ -18,8 +19,10 @@ from simswarm.runner.state.ground_truth import GroundTruth
 from simswarm.scenario.loading.load import load_scenario
 from simswarm.scenario.shipped import get_shipped_directory, list_shipped_scenarios
 from simswarm.swarm.base.time import SECOND
+from tests import digests
+from tests.paths import ROOT
 from tests.report.viewer.track_states import states
-from tests.searches import sample
+from tests.searches import keep
 from tools import gallery
 
 SHIPPED = list_shipped_scenarios()
@@ -66,6 +69,16 @@ def test_incidents_name_their_engine():
         assert "engine" in load_scenario(path).cluster.model_fields_set, path.name
 
 
+def assert_result_and_story_are_pinned(name, run):
+    file = str(SHIPPED[name].resolve().relative_to(ROOT))
+    baseline = digests.read_baseline()
+    assert file in baseline.scenarios, digests.STORY_HINT
+    result = msgspec.convert(run.result, digests.Result)
+    assert digests.describe_changes(baseline, {file: result}) == [], digests.HINT
+    changes = digests.describe_story_changes({file: digests.format_story(run._story_lines())})
+    assert not changes, "\n".join((*changes, digests.STORY_HINT))
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SHIPPED)
 def test_a_shipped_scenario_passes_and_its_reports_agree(name):
@@ -76,6 +89,7 @@ def test_a_shipped_scenario_passes_and_its_reports_agree(name):
     assert all(invariant.holds for invariant in run.invariants)
     assert len(run.invariants) >= 10
     assert all(outcome.line for outcome in run.expectations)
+    assert_result_and_story_are_pinned(name, run)
     assert_table_plot_viewer_and_availability_agree(name, run)
     if SHIPPED[name].parent.name == "teaching":
         assert_page_is_small_and_agrees_with_the_run(run)
@@ -84,7 +98,7 @@ def test_a_shipped_scenario_passes_and_its_reports_agree(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sample(SHIPPED, pinned=FAILED_WITH_A_FURTHER_SEED, first=3))
+@pytest.mark.parametrize("name", keep(SHIPPED, FAILED_WITH_A_FURTHER_SEED))
 def test_a_shipped_scenario_passes_with_all_its_seeds(name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(seeds, "LONG_RUN_SECONDS", math.inf)  # The tests already use every core.

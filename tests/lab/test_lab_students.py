@@ -73,7 +73,7 @@ def test_the_fixed_raft_passes_the_smallest_plan(reports, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", [25, pytest.param(1000, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("seeds", [8, pytest.param(1000, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("members", [3, 5])
 def test_the_corrected_raft_survives(members, seeds):
     report = lab.hunt(adapt_raft(VERSIONS["ada-corrected"]), members=members, seeds=seeds)

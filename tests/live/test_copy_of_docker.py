@@ -82,7 +82,7 @@ def restarts(host, wait):
 
 
 @pytest.mark.live
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_changed_stack_restarts_the_same_tasks_in_the_copy(machine, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for name, text in {"shop.yml": SHOP, "blog.yml": BLOG, "word": "swordfish\n"}.items():

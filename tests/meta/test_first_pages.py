@@ -54,7 +54,7 @@ PASSING_SEARCHES = [
         "README.md",
         "docs/tutorial.md",
         "docs/how-to/replay.md",
-        "docs/how-to/testing.md",
+        pytest.param("docs/how-to/testing.md", marks=pytest.mark.soak),  # many pytest sessions
         pytest.param("docs/how-to/deploy.md", marks=pytest.mark.soak),  # five seeds for each pass
         "docs/how-to/restore.md",
         "docs/how-to/playground.md",
@@ -81,7 +81,9 @@ def test_the_commands_of_a_page_print_what_it_quotes(name, tmp_path, monkeypatch
 
 @pytest.mark.quotes
 @pytest.mark.slow
-@pytest.mark.parametrize("example", sample(PASSING_SEARCHES), ids=lambda example: example.command)
+@pytest.mark.parametrize(
+    "example", sample(PASSING_SEARCHES, first=1), ids=lambda example: example.command
+)
 def test_a_property_test_of_the_guide_passes(example, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_examples(TESTING_GUIDE, tmp_path)
@@ -89,7 +91,7 @@ def test_a_property_test_of_the_guide_passes(example, tmp_path, monkeypatch):
 
 
 @pytest.mark.quotes
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_guide_to_hunts_prints_what_it_quotes(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("simswarm.cli.progress.LINE_PERIOD", math.inf)
@@ -153,7 +155,7 @@ def test_the_guide_to_sweeps_has_the_readmes_scenario_and_valid_grids(tmp_path, 
 
 
 @pytest.mark.quotes
-@pytest.mark.slow
+@pytest.mark.soak
 def test_the_recipes_for_experiments_print_what_their_guide_quotes(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     page = DOCS / "how-to/experiments.md"
@@ -239,7 +241,7 @@ def test_the_index_or_the_api_overview_links_to_every_page():
     assert set(DOCS.rglob("*.md")) - linked == {DOCS / "README.md"}
 
 
-@pytest.mark.slow
+@pytest.mark.soak  # It draws every picture of the documentation.
 def test_without_a_browser_the_pictures_of_the_viewer_are_kept(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(pictures, "PICTURES", tmp_path)
     monkeypatch.setenv("PATH", "")

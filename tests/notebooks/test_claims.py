@@ -115,6 +115,7 @@ def test_a_task_is_pending_until_a_node_passes_all_filters():
     assert lesson.solved.verdict == "pass"
 
 
+@long_study
 def test_only_start_first_with_a_health_check_loses_no_requests():
     lesson = Notebook("03").run()
     runs = lesson.runs
@@ -135,6 +136,7 @@ def test_only_start_first_with_a_health_check_loses_no_requests():
     assert lesson.solved.verdict == "pass"
 
 
+@long_study
 def test_a_promise_that_one_run_keeps_is_broken_by_other_seeds():
     lesson = Notebook("04").run()
     assert lesson.run.verdict == "pass"

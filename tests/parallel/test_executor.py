@@ -94,7 +94,7 @@ def small_sweep(folder: Path) -> Sweep:
     return Sweep(plan(scenario, range(1, 9)), folder)
 
 
-@pytest.mark.slow
+@pytest.mark.soak  # Another test sweeps on a cluster, and one compares digests.
 def test_a_sweep_on_a_cluster_gives_the_rows_of_one_here(cluster, tmp_path):
     local, far = small_sweep(tmp_path / "local"), small_sweep(tmp_path / "far")
     with ThreadPoolExecutor(1) as pool:

@@ -11,6 +11,7 @@ import pytest
 
 import simswarm
 from simswarm.serve.app import ROUTES
+from tests.searches import sizes
 from tests.serve.recordings import records
 from tests.serve.served import served
 
@@ -161,8 +162,9 @@ def fuzz(seed, count, file):
 
 
 @pytest.mark.slow
-def test_mutated_requests_are_answered_and_replay(tmp_path):
-    fuzz(1, 1500, tmp_path / "session.yaml")
+@pytest.mark.parametrize("count", sizes(1500))
+def test_mutated_requests_are_answered_and_replay(tmp_path, count):
+    fuzz(1, count, tmp_path / "session.yaml")
 
 
 @pytest.mark.soak

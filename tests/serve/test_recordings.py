@@ -21,12 +21,14 @@ def unexplained(player):
 
 
 @pytest.mark.slow
-def test_recorded_requests_get_the_recorded_responses(tmp_path):
+@pytest.mark.parametrize("replays", [False, pytest.param(True, marks=pytest.mark.soak)])
+def test_recorded_requests_get_the_recorded_responses(tmp_path, replays):
     file = tmp_path / "session.yaml"
     player = play(None, "--record", file)
     assert unexplained(player) == []
     assert player.counts["answers"] > 1500
-    assert f"x-digest: {simswarm.run(file).digest}\n" in file.read_text()
+    if replays:  # The fuzzer's session is replayed in CI too.
+        assert f"x-digest: {simswarm.run(file).digest}\n" in file.read_text()
 
 
 @pytest.mark.soak  # It repeats all requests of the test above.

@@ -26,7 +26,7 @@ def test_a_shorter_heartbeat_is_faster_and_a_swarm_without_a_network_never_conve
     assert samples[cut].waited[0] >= LIMIT
 
 
-@pytest.mark.slow
+@pytest.mark.soak  # It repeats a study of results/.
 def test_more_replicas_take_longer_to_replace():
     few = Point(3)
     many = Point(3, replicas=720)

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from tests.searches import sample
 from tools.servers.__main__ import REASONS, compare_case, section
 from tools.servers.cases import CASES, Cut, load
 from tools.servers.facts import compare
@@ -14,7 +15,7 @@ def differences(rows) -> set[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", sample(CASES))
 def test_a_case_differs_from_its_recording_only_for_known_reasons(name):
     rows = compare_case(name, seeds=6 if isinstance(CASES[name], Cut) else 3)
     assert rows

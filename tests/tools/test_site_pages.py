@@ -25,6 +25,10 @@ GUIDES = re.findall(
 )
 
 
+needs_site = pytest.mark.soak
+"""CI builds the site once, with `make manual`. These tests need a build with other settings."""
+
+
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
     """Build the front page, the guides, the gallery and one API page."""
@@ -45,7 +49,7 @@ def test_every_relative_link_of_the_readme_has_a_target_in_the_repository():
     assert [target for target in targets if not (ROOT / target).exists()] == []
 
 
-@pytest.mark.slow
+@needs_site
 def test_the_front_page_leads_with_an_election_the_playground_the_gallery_and_the_guides(site):
     article = (site / "README.html").read_text().partition("<article")[2]
     links = re.findall(r'href="([^"#]+)"', article)
@@ -57,19 +61,19 @@ def test_the_front_page_leads_with_an_election_the_playground_the_gallery_and_th
     assert load_lesson(lesson).steps[int(step) - 1].text.startswith("Now crash the leader")
 
 
-@pytest.mark.slow
+@needs_site
 @pytest.mark.parametrize("page", ["README", "docs/how-to/teaching"])
 def test_every_page_links_to_the_repository(site, page):
     assert 'href="https://example.org/us/simswarm"' in (site / f"{page}.html").read_text()
 
 
-@pytest.mark.slow
+@needs_site
 @pytest.mark.parametrize("guide", ["teaching", "playground"])
 def test_a_guide_to_the_playground_links_to_it(site, guide):
     assert 'href="../../play/index.html"' in (site / f"docs/how-to/{guide}.html").read_text()
 
 
-@pytest.mark.slow
+@needs_site
 def test_the_sidebar_shows_the_five_guides_and_folds_the_others(site):
     html = (site / "README.html").read_text()
     entries = re.findall(r'class="toctree-l(\d)[^>]*><a [^>]*href="docs/(\S+)\.html"', html)
@@ -77,7 +81,7 @@ def test_the_sidebar_shows_the_five_guides_and_folds_the_others(site):
     assert entries.count(("2", "how-to/playground")) == 1
 
 
-@pytest.mark.slow
+@needs_site
 def test_every_title_and_picture_of_the_gallery_links_to_the_viewer_page_of_its_demo(
     site, monkeypatch
 ):
@@ -114,7 +118,7 @@ def test_in_the_repository_an_api_page_links_each_name_to_its_definition(page):
         assert name in [getattr(statement, "name", None) for statement in statements], file
 
 
-@pytest.mark.slow
+@needs_site
 def test_on_the_site_an_api_page_shows_the_docstrings(site):
     html = (site / "docs/reference/api/store.html").read_text()
     assert 'id="simswarm.store.Store.find"' in html  # a method, which the page doesn't list

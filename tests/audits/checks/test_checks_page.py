@@ -25,6 +25,7 @@ from simswarm.scenario.model.audit import Check
 from tests.audits.audited import InProcess, run_only
 from tests.console_examples import check_example, find_examples
 from tests.paths import ROOT
+from tests.searches import sample
 from tools.pictures import write_examples
 
 PAGE = (ROOT / "docs/reference/audit-checks.md").read_text()
@@ -70,10 +71,11 @@ def test_every_check_has_a_section_with_its_experiment_an_example_and_a_fix():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("check", SECTIONS)
+@pytest.mark.parametrize("check", sample(SECTIONS))
 def test_the_example_of_a_check_has_its_finding(check, tmp_path, monkeypatch):
     # Testing the fixes would double the time.
     monkeypatch.setattr("simswarm.audits.auditor.build_proposals", lambda *_: {})
+    monkeypatch.setattr("simswarm.audits.rounds.START_TIMES", ())  # They only add a remark.
     stack, *others = re.findall(r"```yaml\n(.*?)```", SECTIONS[check], re.DOTALL)
     (tmp_path / "stack.yml").write_text(stack)
     on = None

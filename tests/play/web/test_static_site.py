@@ -15,6 +15,7 @@ from simswarm.cli.app import run
 from simswarm.play.lessons import load_shipped_lessons
 from simswarm.play.shell import HOME
 from tests.browsers import assert_accessible, open_chromium
+from tests.searches import sample
 from tools.pictures import ROOT, write_examples
 from tools.site.build import build_playground, measure_download
 from tools.site.hosting import host_directory
@@ -203,12 +204,16 @@ def test_a_rotation_of_the_root_certificate_replays_natively(tab):
     check_native_replay(tab)
 
 
-def test_a_reload_keeps_the_session_the_files_and_the_lesson(tab):
+def test_a_reload_keeps_the_session_the_files_and_the_lesson_but_repeats_no_run(tab):
     start_lesson(tab, "Read the notes")
     do_step(tab)
     do_step(tab)
     enter(tab, "echo kept-$((6 * 7)) | tee mine.txt")
     wait_until_stored(tab, "kept-42")
+    enter(tab, "echo late-$((6 * 7)) > late.txt; simswarm run ~/outage.yaml --until 20h")
+    expect(tab.locator("#busy")).to_contain_text("Running simswarm run", timeout=TIMEOUT_MS)
+    assert_accessible(tab)
+    assert f"{HOME}/.simswarm/" not in tab.evaluate("Object.values(sessionStorage).join()")
     tab.reload()
     expect_output(tab, "the session was replayed")
     expect_output(tab, "kept-42")
@@ -216,6 +221,7 @@ def test_a_reload_keeps_the_session_the_files_and_the_lesson(tab):
     do_step(tab)
     enter(tab, "rev mine.txt")
     expect_output(tab, "24-tpek")
+    assert "late-42" in run_line(tab, "cat late.txt")
     check_native_replay(tab)
 
 
@@ -303,13 +309,15 @@ def test_a_run_opens_in_the_viewer_which_the_keyboard_closes_and_opens(tab):
 
 @pytest.mark.parametrize(
     "line",
-    [
-        "simswarm run second.yaml -q",
-        "simswarm --format json run second.yaml",
-        "for seed in 1 2; do simswarm run second.yaml --seed $seed; done",
-        "simswarm run missing.yaml",
-        "simswarm run second.yaml --verify",
-    ],
+    sample(
+        [
+            "simswarm run second.yaml -q",
+            "simswarm --format json run second.yaml",
+            "for seed in 1 2; do simswarm run second.yaml --seed $seed; done",
+            "simswarm run missing.yaml",
+            "simswarm run second.yaml --verify",
+        ]
+    ),
 )
 def test_a_run_that_is_not_shown_discards_the_viewer_of_the_previous_one(tab, line):
     write_scenario(tab, "second")
@@ -328,16 +336,7 @@ def test_view_shows_a_saved_run(tab):
     button(tab, "← Back to the prompts").click()
 
 
-def test_a_reload_during_a_run_keeps_the_files_and_does_not_run_it_again(tab):
-    enter(tab, "echo late-$((6 * 7)) > late.txt; simswarm run outage.yaml --until 20h")
-    expect(tab.locator("#busy")).to_contain_text("Running simswarm run", timeout=TIMEOUT_MS)
-    assert_accessible(tab)
-    assert f"{HOME}/.simswarm/" not in tab.evaluate("Object.values(sessionStorage).join()")
-    tab.reload()
-    expect_output(tab, "the session was replayed")
-    assert "late-42" in run_line(tab, "cat late.txt")
-
-
+@pytest.mark.soak  # It loads Python again.
 def test_the_address_leads_to_a_step_and_follows_the_lesson(tab, url):
     start_lesson(tab, "Read the notes")
     do_step(tab)

@@ -591,6 +591,7 @@ def median_seeks(tab, go, count):
     return median(forwards), median(backwards)
 
 
+@pytest.mark.soak  # Other tests open swarms of 30 nodes.
 def test_1000_tasks_on_100_nodes_are_a_small_and_fast_grid(visit):
     run = simswarm.run(LARGE)
     page = run.view(at="17s")

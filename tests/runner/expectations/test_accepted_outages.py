@@ -16,6 +16,7 @@ from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import load_data
 from simswarm.swarm.base.time import SECOND
 from tests.runner.expectations.harness import Stage
+from tests.searches import scale_examples
 
 Document = dict[str, Any]
 
@@ -93,7 +94,7 @@ def test_a_row_counts_the_accepted_failures_and_a_percentage_refers_to_all_reque
 
 
 @slow
-@settings(max_examples=15)
+@settings(max_examples=scale_examples(15))
 @given(
     events=st.lists(
         st.sampled_from([CRASH, restart("db", "9s"), restart("web", "2s")]), max_size=2

@@ -4,6 +4,7 @@ import pytest
 
 from tests.scenario.proxy_configs.examples import EXAMPLES, HOSTS, list_pools, read_proxy
 from tests.scenario.proxy_configs.real_proxy import find_obstacle, observe
+from tests.searches import sample
 
 pytestmark = pytest.mark.slow
 
@@ -20,13 +21,13 @@ def list_reached_pools(seen):
     return {tuple(hosts) for hosts in seen["reached"].values() if hosts}
 
 
-@pytest.mark.parametrize("name", EXAMPLES)
+@pytest.mark.parametrize("name", sample(EXAMPLES))
 def test_requests_reach_exactly_the_pools_that_were_read(tmp_path, name):
     config = read_example(tmp_path, name)
     assert list_reached_pools(observe(tmp_path, config.program, HOSTS)) == list_pools(config)
 
 
-@pytest.mark.parametrize("name", [name for name in EXAMPLES if EXAMPLES[name].pools])
+@pytest.mark.parametrize("name", sample(name for name in EXAMPLES if EXAMPLES[name].pools))
 def test_only_a_proxy_that_resolves_once_needs_its_upstreams_to_start(tmp_path, name):
     config = read_example(tmp_path, name)
     seen = observe(tmp_path, config.program, hosts=(), late_hosts=HOSTS)

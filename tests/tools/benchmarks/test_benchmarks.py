@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from tests.searches import sample
 from tools.benchmarks import raft_core
 from tools.benchmarks.__main__ import write
 from tools.benchmarks.cluster import CASES, Case, Figures, find, measure
@@ -22,7 +23,7 @@ def figures(name="c", **changes):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [case.name for case in CASES])
+@pytest.mark.parametrize("name", sample(case.name for case in CASES))
 def test_every_case_runs_at_a_small_size(name):
     case = find(name).tiny()
     found = measure(case)

@@ -22,7 +22,7 @@ def test_a_generated_stack_has_the_requested_size(size):
     assert len(stack["services"]) == size
 
 
-@pytest.mark.slow
+@pytest.mark.soak  # It times real commands.
 def test_a_small_deployment_is_measured():
     assert deployment.measure(2, deployment.ROOT) > 0
 
