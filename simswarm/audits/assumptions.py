@@ -19,6 +19,8 @@ ROUTINE_ASSUMPTIONS = (
     "requests reach only the services that ports, proxy labels and host names in the stack lead to "
     "(to change: applications.SERVICE.calls)",
     "the hosts outside the stack exist, and so do the sources of bind mounts on every node",
+    "every node has the drivers of the stack's volumes, and reaches its log servers",
+    "the image of a service without `healthcheck` has none, unless it was inspected",
 )
 """The assumptions of every audit, unless the user declares otherwise."""
 HOW_TO_DECLARE = (

@@ -23,6 +23,7 @@ from simswarm.audits.checks.deploy import (
 )
 from simswarm.audits.checks.findings import Finding, Key, build_finding
 from simswarm.audits.checks.host_names import check_lost_hosts, describe_new_hosts
+from simswarm.audits.checks.lost_routes import check_lost_routes
 from simswarm.audits.checks.upgrades import find_version_change
 from simswarm.audits.experiments.kinds import Deploy, describe_experiment
 from simswarm.audits.experiments.observation import Observation
@@ -135,6 +136,9 @@ def compare_versions(
         transition, observation = deploy
         context = Context(transition.new, {Deploy(): observation}, Deploy())
         lost_hosts, untested = check_lost_hosts(old.audit_input, new.audit_input, transition)
+        lost_routes, unclear = check_lost_routes(old.audit_input, new.audit_input, transition)
+        lost_hosts += lost_routes
+        untested += unclear
         for found in (*check_deploy(transition, observation, new.checked_services), *lost_hosts):
             service = found.service
             weakness = found.weakness

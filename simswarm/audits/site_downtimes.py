@@ -29,7 +29,9 @@ class Cause(NamedTuple):
     includes_poll: bool = False
     """True if the downtime lasts until the proxy's next poll has found the new task."""
     kept_by: str | None = None
-    """The caller that keeps the addresses of the service's old tasks until it is restarted."""
+    """The caller that keeps the addresses of the service's old tasks."""
+    is_guess: bool = False
+    """True if the site is only guessed to need the service."""
 
 
 class SiteDowntime(NamedTuple):
@@ -70,6 +72,7 @@ def list_site_downtimes(
                 service = downtime.cause.service
                 rank = (
                     downtime.seconds,
+                    not downtime.cause.is_guess,
                     may_not_restart(setup.profiles[service]),
                     not lacks_manager_quorum(setup, experiment, observation, service),
                     downtime.cause.is_on_node,
@@ -94,13 +97,14 @@ class _Tracer:
             for name, effect in observation.services.items()
             if (seconds := compute_downtime(effect))
         }
-        self._keepers = {
-            name: route.path[-2]
-            for name in observation.services
-            if (route := setup.profiles[name].route) is not None
-            if route.kept_host is not None and self._has_only_new_tasks(name)
-        }
-        self._seconds |= dict.fromkeys(self._keepers, INDEFINITE)
+        self._keepers: dict[str, str] = {}
+        for name in observation.services:
+            route = setup.profiles[name].route
+            if route is not None and route.kept_host is not None and self._has_only_new_tasks(name):
+                self._keepers[name] = route.path[-2]
+                cache_time = route.kept_host.cache_time
+                kept_for = INDEFINITE if cache_time is None else cache_time / SECOND
+                self._seconds[name] = max(self._seconds.get(name, 0), kept_for)
         self._blockers: dict[str, dict[str, None]] = {}
 
     def _has_only_new_tasks(self, name: str) -> bool:
@@ -116,7 +120,8 @@ class _Tracer:
         for entry in site.entries:
             blockers |= self._find_blockers(entry, site.calls)
         for blocker in blockers:
-            yield SiteDowntime(self._seconds[blocker], self._build_cause(blocker))
+            cause = self._build_cause(blocker)._replace(is_guess=blocker in site.guessed)
+            yield SiteDowntime(self._seconds[blocker], cause)
         # Failed requests already include the wait for a poll, so it is added only to the gap.
         gap = self._effects[name].down
         intervals = [poll.interval for poll in site.polls if self._waits_for_timer(name, poll)]

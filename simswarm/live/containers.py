@@ -320,7 +320,15 @@ class StubPlanner:
 
 def _convert_call(call: simulated.Call) -> Call:
     timeout = None if call.timeout is None else call.timeout / SECOND
-    return Call(call.names, timeout, call.is_persistent, call.is_optional, call.uses_dns)
+    return Call(
+        call.names,
+        timeout,
+        is_kept=call.is_persistent,
+        is_optional=call.is_optional,
+        uses_dns=call.uses_dns,
+        cache_time=call.cache_time / SECOND,
+        lookup_error=call.lookup_error,
+    )
 
 
 def _list_program_paths(container: ContainerSpec) -> Iterator[str]:

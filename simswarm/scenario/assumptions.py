@@ -2,14 +2,32 @@
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 
 from simswarm.scenario.text.settings import SettingPathError, split_path
 from simswarm.swarm.base.values import Value
+from simswarm.swarm.base.words import join_names
 
 HEALTH_CHECK = "model.health_check"
 """The key of the assumption that the command of a health check detects the simulated health."""
+IMAGE_HEALTH_CHECK = "model.image_health_check"
+BIND_SOURCES = "model.bind_sources"
+VOLUME_DRIVERS = "model.volume_drivers"
+LOG_SERVERS = "model.log_servers"
+READ_VOLUMES = "model.read_volumes"
+UNREAD_FILES = "model.unread_files"
+_LIST_TOPICS = {
+    BIND_SOURCES: "every node has {}",
+    VOLUME_DRIVERS: "every node has the volume driver {}",
+    LOG_SERVERS: "every node reaches the log server {}",
+    READ_VOLUMES: "every node has the files of the volume {}",
+    UNREAD_FILES: "no further route or guard in {}",
+}
+"""The phrases for the assumptions whose value is a list, with a place for its first entries."""
+_NAMED_ENTRIES = 2
 MAX_SUBJECTS = 6
 """The maximum number of additional images, services, flows or nodes named in one line of the
 assumptions report.
@@ -25,6 +43,7 @@ _TOPICS = {
     "calls": "calls between services",
     "existing": "external objects",
     "health_check": "accurate health checks",
+    "image_health_check": "no health check in the images",
     "job": "job durations",
     "memory": "memory usage",
     "sigterm": "SIGTERM handling",
@@ -41,6 +60,11 @@ class Assumption(Value, frozen=True):
     """The assumed value, in YAML syntax: `[db]`."""
     reason: str = ""
     """The evidence for the value, if any: `DB_HOST=db`."""
+
+    @classmethod
+    def from_list(cls, key: str, entries: Iterable[str], reason: str) -> Assumption:
+        """Return one of the assumptions whose `topic` names its first entries."""
+        return cls(key, json.dumps(list(dict.fromkeys(entries)), ensure_ascii=False), reason)
 
     def __str__(self) -> str:
         return f"{self.key}={self.value}" + (f" ({self.reason})" if self.reason else "")
@@ -61,6 +85,11 @@ class Assumption(Value, frozen=True):
     @property
     def topic(self) -> str:
         """A short phrase that similar assumptions share: `start-up times`."""
+        if self.key in _LIST_TOPICS:
+            with suppress(ValueError, TypeError):  # `x-assumed` may have been edited
+                entries = json.loads(self.value)
+                more = [f"{count} more"] if (count := len(entries[_NAMED_ENTRIES:])) else []
+                return _LIST_TOPICS[self.key].format(join_names([*entries[:_NAMED_ENTRIES], *more]))
         match self.path:
             case ["cluster", "node", "cpus" | "memory"]:
                 return "node size"

@@ -55,9 +55,11 @@ def test_a_change_that_cuts_a_site_off_fails_the_comparison(tmp_path, hosts, bac
         return subject_of(folder, {"edge": build_proxy(folder, hosts), backend: APP}, **SMALL)
 
     report = diagnose(read("new", hosts, backend), against=read("old", ["api"], "api"))
-    (finding,) = list_findings(report, "unreachable")
-    assert finding.message == f"edge can't reach {named}, so every call fails"
-    assert simswarm.run(finding.scenario).verdict == "fail"
+    findings = {finding.message: finding for finding in list_findings(report, "unreachable")}
+    cause = f"edge can't reach {named}, so every call fails"
+    effects = [] if backend in hosts else [f"no proxy has a route to {backend} any more"]
+    assert sorted(findings) == [cause, *effects]
+    assert simswarm.run(findings[cause].scenario).verdict == "fail"
 
 
 def test_guessed_routes_are_assumptions(tmp_path):

@@ -89,7 +89,9 @@ def test_a_host_that_only_the_old_version_resolves_is_reported_once(tmp_path):
         return {"api": api, "db": {"image": "postgres:16"}}
 
     report = compare(tmp_path, build("db"), build("postgres"))
-    assert sum("the old version named db" in line for line in report.caveats) == 1
+    (finding,) = (finding for finding in report.findings if finding.check == "unreachable")
+    assert "the old version named db" in finding.cause
+    assert not any("the old version named db" in line for line in report.caveats)
     assert not report.unchecked
 
 

@@ -9,28 +9,16 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import simswarm
-from simswarm.cli.app import run
-from simswarm.scenario.loading.load import load_scenario
-from tests.integration.traffic.deployments import CONFIGS, build_proxy, write_stack
+from tests.cli.first_scenarios import SCENARIO, init, list_flows
+from tests.integration.traffic.deployments import CONFIGS, build_proxy
 from tests.searches import scale_examples
 
 APP = {"image": "app:1"}
-SCENARIO = Path("scenario.yaml")
 
 
 @pytest.fixture(autouse=True)
 def in_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-
-
-def init(services, **sections):
-    write_stack(Path(), services, **sections)
-    assert run(["init", "stack.yml", "--force"]) == 0
-    return load_scenario(SCENARIO)
-
-
-def list_flows(scenario):
-    return [(flow.service, flow.through) for flow in scenario.traffic]
 
 
 @pytest.mark.parametrize(
@@ -77,10 +65,10 @@ def test_a_misspelled_upstream_is_a_warning(capsys):
 
 
 @pytest.mark.parametrize(
-    ("name", "calls"),
-    [("DATABASE_URL", ["pg"]), ("REDIS_URL", ["cache"]), ("SEARCH_HOST", ["search"])],
+    ("name", "callee"),
+    [("DATABASE_URL", "pg"), ("REDIS_URL", "cache"), ("SEARCH_HOST", "search")],
 )
-def test_an_empty_address_is_named_and_its_call_is_guessed(name, calls, capsys):
+def test_an_empty_address_is_named_and_its_call_is_guessed(name, callee, capsys):
     services = {
         "web": APP | {"ports": ["80:80"], "environment": {name: f"${{{name}}}", "A": "${THEME}"}},
         "pg": {"image": "postgres:16"},
@@ -88,7 +76,9 @@ def test_an_empty_address_is_named_and_its_call_is_guessed(name, calls, capsys):
         "search": APP,
     }
     scenario = init(services)
-    assert [call.to for call in scenario.applications["web"].calls] == calls
+    calls = [call.to for call in scenario.applications["web"].calls]
+    assert calls[0] == callee
+    assert set(calls[1:]) <= {"pg", "cache"}, "further guesses are stores that nothing calls"
     assert f"# a guess: ${{{name}}} has no value" in SCENARIO.read_text()
     assert f"no value, so empty: {name}, THEME" in capsys.readouterr().err
 
@@ -118,5 +108,7 @@ def test_the_first_run_is_never_undecided_because_of_a_route_or_a_variable(servi
     init(services, networks={"x": {}, "y": {}})
     expect = [{"availability": {"service": name, "max_downtime": "1s"}} for name in services]
     result = simswarm.run(SCENARIO, seed=1, set={"events": [], "until": "9s", "expect": expect})
-    assert result.verdict in ("pass", "fail")
-    assert not [remark for remark in result.remarks if remark.effect == "undecided"]
+    doubts = [remark.message for remark in result.remarks if remark.effect == "undecided"]
+    # No guess can make up for a name without which the real proxy exits.
+    assert all("it can't start without absent," in doubt for doubt in doubts)
+    assert doubts or result.verdict in ("pass", "fail")

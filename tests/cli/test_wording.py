@@ -100,7 +100,7 @@ def test_the_package_example_uses_a_built_in_scenario():
 
 @pytest.mark.parametrize(
     ("flags", "assumption"),
-    [([], "assumed: start-up times;"), (["-v"], 'assumed images["x:1"].pull=2s')],
+    [([], "assumed: start-up times,"), (["-v"], 'assumed images["x:1"].pull=2s')],
 )
 def test_a_report_ends_with_the_assumptions_and_the_verdict(
     flags, assumption, tmp_path, monkeypatch, capsys

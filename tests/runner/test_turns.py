@@ -215,3 +215,26 @@ def test_the_recovery_check_of_a_hunt_repeats_the_same_turns():
 
     assert list_crashes(recovery.outcome.run) == list_crashes(outcome.run)
     assert recovery.verdicts == {CONVERGED: "pass"}
+
+
+@pytest.mark.parametrize(
+    ("entry", "accepted", "nodes"),
+    [
+        (None, [], {"w1", "w2"}),
+        ("w3", [], {"w1", "w2", "w3"}),
+        (["w2", "w3"], [], {"w1", "w2"}),
+        (["w2", "w3"], ["db"], {"w1", "w2", "w3"}),
+    ],
+)
+def test_a_flow_loses_one_of_its_entry_nodes(entry, accepted, nodes):
+    services = {
+        "web": {"image": "web:1", "ports": ["80:80"], "deploy": on("node.hostname == w1")},
+        "db": {"image": "app:1", "deploy": on("node.hostname == w2")},
+    }
+    flow = {"name": "users", "to": "web", "rate": "6/m"} | ({"entry": entry} if entry else {})
+    limit = {"flow": "users", "failed_requests": 0, "unless_down": accepted}
+    limit = {key: value for key, value in limit.items() if value != []}
+    run = simswarm.run(
+        build("each(needed)", services, traffic=[flow], expect=[{"availability": limit}])
+    )
+    assert {node for _, node in list_turns(run)} == nodes

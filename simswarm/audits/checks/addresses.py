@@ -7,8 +7,8 @@ from simswarm.audits.experiments.kinds import Crash, Patch
 from simswarm.audits.experiments.observation import Effect
 from simswarm.audits.experiments.weakness import CONSTRAINTS_KEY, Weakness
 from simswarm.audits.services.profiles import Profile
-from simswarm.audits.services.queue_workers import is_queue_worker
 from simswarm.scenario.loading.node_traits import list_host_ports
+from simswarm.scenario.programs.queue_workers import is_queue_worker
 
 
 def check_moving_address(context: Context, profile: Profile, effect: Effect) -> Weakness | None:

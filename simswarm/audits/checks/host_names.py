@@ -58,12 +58,6 @@ def _list_unknown_proxy_hosts(audit_input: AuditInput) -> list[tuple[KnownServic
     return [(proxy, mention) for proxy, mention in unknown if mention.place == CONFIGURATION]
 
 
-def _may_reach_other_stacks(service: KnownService) -> bool:
-    """Return True if a service has a network that seems to be meant for other stacks too."""
-    networks = service.declared_networks
-    return any(network.external or network.name or network.attachable for network in networks)
-
-
 def _report_unknown_host(proxy: KnownService, mention: Mention) -> Weakness:
     return Weakness(
         "unreachable",
@@ -77,7 +71,7 @@ def _report_unknown_host(proxy: KnownService, mention: Mention) -> Weakness:
 def list_unknown_host_probes(setup: Setup) -> Iterator[Probe]:
     """Yield a probe for each host of a proxy that neither its stack nor another one provides."""
     for proxy, mention in _list_unknown_proxy_hosts(setup.audit_input):
-        if _may_reach_other_stacks(proxy):
+        if proxy.may_reach_other_stacks:
             continue
         name, event = build_placeholder(mention.host)
         expectation = {"availability": {"service": proxy.name, "max_downtime": "0s"}}
@@ -97,7 +91,7 @@ def describe_foreign_hosts(setup: Setup, reported: Collection[str | None]) -> It
     `reported` are the services that have an `unreachable` finding.
     """
     for proxy, mention in _list_unknown_proxy_hosts(setup.audit_input):
-        if _may_reach_other_stacks(proxy) and proxy.name not in reported:
+        if proxy.may_reach_other_stacks and proxy.name not in reported:
             yield (
                 f"assumed that another stack has a service {mention.host}: {proxy.name} needs it, "
                 "but no audited service has that name; correct the name, or audit that stack too"
@@ -158,7 +152,7 @@ def check_lost_hosts(
     weaknesses = []
     unchecked = []
     for caller, mention, callee, is_host_unchanged in _find_broken_calls(old, new, transition):
-        if not is_host_unchanged:
+        if not (is_host_unchanged or _is_cut_off(caller, mention, callee, transition)):
             continue
         if caller.name not in transition.changes or callee.name not in transition.old.profiles:
             unchecked.append(f"whether {_describe_lookup(caller, mention, callee)}")
@@ -172,12 +166,28 @@ def check_lost_hosts(
             subjects=(mention.host,),
         )
         advice = f"use the new name, or keep {mention.host} as a network alias"
+        if not is_host_unchanged:
+            host = f"the host in {mention.place}" if mention.is_redacted else mention.host
+            weakness = weakness._replace(
+                message=f"{caller.name} can't reach {host}, so every call fails",
+                cause=f"it names no service, but the old version named {callee.name}",
+            )
+            advice = f"correct the name; {_DECLARE_CALLS}"
         weaknesses.append(DeployWeakness(caller.name, weakness, advice))
     for proxy, mention in _find_misspelled_upstreams(old, new, transition):
         weakness = _report_unknown_host(proxy, mention)
         weaknesses.append(DeployWeakness(proxy.name, weakness, "correct the name"))
     weaknesses += _check_guessed_callees(transition)
     return weaknesses, unchecked
+
+
+def _is_cut_off(
+    caller: KnownService, mention: Mention, callee: KnownService, transition: Transition
+) -> bool:
+    """Return True if a changed host can't be meant for anything but a service that stays."""
+    stays = any(change.before.name == callee.name for change in transition.changes.values())
+    # The upstreams of a proxy have a check of their own.
+    return stays and mention.place != CONFIGURATION and not caller.is_on_external_network
 
 
 def _check_guessed_callees(transition: Transition) -> Iterator[DeployWeakness]:
@@ -235,9 +245,9 @@ def _find_misspelled_upstreams(
 
 
 def describe_new_hosts(old: AuditInput, new: AuditInput, transition: Transition) -> Iterator[str]:
-    """Yield a note for each setting that named a service, and now has another, unknown host."""
+    """Yield a note for each setting whose new host may be a service of another stack."""
     for caller, mention, callee, is_host_unchanged in _find_broken_calls(old, new, transition):
-        if not is_host_unchanged:
+        if not (is_host_unchanged or _is_cut_off(caller, mention, callee, transition)):
             yield f"assumed that {_describe_lookup(caller, mention, callee)}"
 
 

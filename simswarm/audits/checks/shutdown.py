@@ -9,9 +9,9 @@ from simswarm.audits.experiments.probe import Probe
 from simswarm.audits.experiments.setup import Setup
 from simswarm.audits.experiments.weakness import Weakness, format_seconds
 from simswarm.audits.services.profiles import Profile
-from simswarm.audits.services.queue_workers import is_queue_worker
 from simswarm.runner.progress.waiting import get_duration_upper_bound
 from simswarm.scenario.programs.containers import build_simulated_image
+from simswarm.scenario.programs.queue_workers import is_queue_worker
 from simswarm.swarm.base.json_types import JsonObject
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, format_duration
 from simswarm.swarm.model.defaults import STOP_GRACE

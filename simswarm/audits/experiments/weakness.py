@@ -64,13 +64,15 @@ class Weakness(NamedTuple):
     """True if the service lacks only some of its tasks. A total outage is reported first."""
     is_hypothetical: bool = False
     """True if it needs a smaller swarm than the assumed one. It then counts only as a blip."""
+    is_long: bool = False
+    """True if it ends by itself, but only after minutes. It then counts as an outage."""
 
     @property
     def severity(self) -> Severity:
         """The severity: `data`, `outage` or `blip`."""
         if self.check in ("data-left-behind", "two-writers"):
             return "data"
-        is_lasting = self.seconds == INDEFINITE or self.needs_node
+        is_lasting = self.seconds == INDEFINITE or self.needs_node or self.is_long
         return "outage" if is_lasting and not self.is_hypothetical else "blip"
 
 

@@ -5,7 +5,6 @@ routes.py         how requests reach it
 sites.py          what the requests of its clients need
 data_changes.py   whether a new version still finds its data
 quorums.py        which services replicate each other
-queue_workers.py  whether it is the worker of a job queue
 memory_usage.py   how much memory it is declared to use
 oversized.py      which services are too large to audit as written
 """

@@ -10,15 +10,20 @@ from simswarm.audits.inputs.audit_input import AuditInput
 from simswarm.scenario.entry_points import list_client_flows
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
+from simswarm.scenario.need_guesses import GuessedNeeds
 from simswarm.scenario.programs.inference import CallEvidence, InferenceResult
+from simswarm.scenario.programs.nginx_lookups import list_doubtful_lookups
+from simswarm.scenario.programs.proxy_gaps import describe_gaps
 from simswarm.scenario.programs.routes import has_unknown_routes
 from simswarm.scenario.programs.services import KnownService, Services
+from simswarm.scenario.programs.start_conditions import list_unwritten_volumes
 from simswarm.scenario.programs.unknown_callees import (
     describe_empty_addresses,
     guess_callees,
     list_empty_addresses,
 )
 from simswarm.scenario.route_guesses import guess_routes
+from simswarm.swarm.base.words import join_names
 
 
 class Guess(NamedTuple):
@@ -72,6 +77,24 @@ def infer_with_guesses(audit_input: AuditInput) -> tuple[InferenceResult, dict[s
             yield Guess(is_route=True, callees=likely, reason="its routes aren't visible")
 
     return inferred, {service.name: list(list_guesses(service)) for service in services}
+
+
+def describe_doubts(
+    service: KnownService, needs: GuessedNeeds, scenario: Scenario
+) -> Iterator[str]:
+    """Yield a sentence for each gap of a service, and for what it may need to work."""
+    services = needs.inferred.services
+    yield from (message for _, message in describe_gaps(service, services))
+    for caller, doubt in needs.describe():
+        if caller == service.name:
+            yield f"{doubt} (to change: applications.{caller}.calls)"
+    if hosts := list_doubtful_lookups(service, services):
+        yield f"assumed that the `resolver` of {service.name} finds {join_names(hosts)}"
+    if volumes := list_unwritten_volumes(service, services, scenario):
+        yield (
+            f"assumed that every node has the files of the volume {join_names(volumes)}, which "
+            f"{service.name} reads and no service writes"
+        )
 
 
 def _guess_calls(service: KnownService, services: Services, scenario: Scenario) -> Guess | None:

@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass
 
 from simswarm.audits.inputs.audit_input import AuditInput
-from simswarm.audits.services.guesses import Guess, infer_with_guesses
+from simswarm.audits.services.guesses import Guess, describe_doubts, infer_with_guesses
 from simswarm.audits.services.routes import (
     Route,
     find_routes,
@@ -17,6 +17,7 @@ from simswarm.audits.services.routes import (
 from simswarm.audits.services.sites import Site, find_sites
 from simswarm.scenario.entry_points import has_proxy_labels
 from simswarm.scenario.loading.node_traits import build_scheduler_nodes
+from simswarm.scenario.need_guesses import guess_needs
 from simswarm.scenario.one_shots import may_run_once
 from simswarm.scenario.programs.containers import has_health_check
 from simswarm.scenario.programs.quorums import find_quorums
@@ -59,6 +60,8 @@ class Profile:
     has_proxy_labels: bool
     guesses: tuple[Guess, ...]
     """The services that it is assumed to need, if it has unknown routes or empty addresses."""
+    doubts: tuple[str, ...]
+    """The sentences on its unread files, and on the other services that it may need."""
 
     @property
     def name(self) -> str:
@@ -154,7 +157,9 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
     inferred, guesses = infer_with_guesses(audit_input)
     services = inferred.services
     routes = find_routes(inferred)
-    sites = find_sites(inferred)
+    # These guesses affect only the table of sites, so that they can't change a finding.
+    needs = guess_needs(scenario, inferred)
+    sites = find_sites(inferred, needs)
     quorums = find_quorums(scenario, services)
     absent = audit_input.unavailable_nodes
     nodes = list(build_scheduler_nodes(scenario.cluster))
@@ -184,5 +189,6 @@ def build_profiles(audit_input: AuditInput) -> dict[str, Profile]:
             is_start_time_known=image.listen is not None,
             has_proxy_labels=has_proxy_labels(service),
             guesses=tuple(guesses[spec.name]),
+            doubts=tuple(describe_doubts(service, needs, scenario)),
         )
     return by_name

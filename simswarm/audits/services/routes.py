@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from simswarm.scenario.grammar.targets import Named
 from simswarm.scenario.model import Flow
-from simswarm.scenario.programs.call_plans import list_kept_task_hosts
+from simswarm.scenario.programs.call_plans import KeptHost, list_kept_task_hosts
 from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
 from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.programs.traefik.backends import Discovered
@@ -28,8 +28,8 @@ class Route:
     """The `applications` settings that restrict requests to this path."""
     is_idealized: bool = False
     """True if the proxy is assumed to reach the service, although its settings don't ensure it."""
-    kept_host: str | None = None
-    """The name of the destination's tasks, if its caller keeps their addresses from its start."""
+    kept_host: KeptHost | None = None
+    """The name of the destination's tasks, if its caller keeps their addresses."""
 
 
 def has_tool_image(service: KnownService) -> bool:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeAlias
 
 from simswarm.scenario.entry_points import list_entry_flows
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import Application
+from simswarm.scenario.need_guesses import GuessedNeeds
 from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
 from simswarm.scenario.programs.polling import Polling
 from simswarm.scenario.programs.services import KnownService
@@ -29,6 +30,8 @@ class Site:
     calls: RequiredCalls
     polls: tuple[Polling, ...]
     """The settings of the proxies that find a new task of the service only with a poll."""
+    guessed: tuple[str, ...] = ()
+    """The services that the site is only guessed to need."""
 
     def list_required_services(self) -> list[str]:
         """Return the services on the routes that have no alternative, including the site's own."""
@@ -42,8 +45,21 @@ class Site:
         return list(dict.fromkeys((*self.proxies, *required)))
 
 
-def find_sites(inferred: InferenceResult) -> dict[str, Site]:
-    """Return the sites by the name of their service. A proxy is a site only behind another one."""
+def find_sites(inferred: InferenceResult, needs: GuessedNeeds) -> dict[str, Site]:
+    """Return the sites by the name of their service. A proxy is a site only behind another one.
+
+    `needs` has the calls of `inferred`, and further ones that are guessed.
+    """
+    known = _find_sites(inferred)
+    sites = _find_sites(needs.inferred) if needs.guesses else known
+    for name, site in sites.items():
+        certain = known[name].list_required_services()
+        guessed = (other for other in site.list_required_services() if other not in certain)
+        sites[name] = replace(site, guessed=tuple(guessed))
+    return sites
+
+
+def _find_sites(inferred: InferenceResult) -> dict[str, Site]:
     services = inferred.services
     known = (Flow.model_validate(flow) for flow in list_entry_flows(services, guessed={}))
     routes = [flow for flow in known if flow.through is not None]

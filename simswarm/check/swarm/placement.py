@@ -305,6 +305,10 @@ def find_ineligibility_reason(
         for network in task.networks:
             if ("Network", network.driver) not in description.plugins:
                 return f"has no network plugin {network.driver}"
+        driver = task.spec.log_driver
+        logs = [name for kind, name in description.plugins if kind == "Log"]
+        if logs and driver not in ("", "none", *logs) and f"{driver}:latest" not in logs:
+            return f"has no log plugin {driver}"
     return _find_task_conflict(history, task, node, ignored_task_ids)
 
 

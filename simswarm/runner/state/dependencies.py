@@ -85,6 +85,13 @@ def find_broken_dependencies(view: ClusterView, service: str) -> list[Dependency
     return failures
 
 
+def is_unavailable_to(view: ClusterView, caller: str, callee: str) -> bool:
+    """Return True if a call from any of a service's tasks to another service would fail."""
+    nodes = _find_serving_nodes(view, caller) if view.has_network_faults else ()
+    sources: list[set[str] | None] = [{node} for node in sorted(nodes)] or [None]
+    return any(any(_explain_unavailable_callee(view, callee, own, (caller,))) for own in sources)
+
+
 def find_dependent_services(view: ClusterView, service: str) -> list[str]:
     """Return a service and all services whose `needs` lead to it, directly or transitively."""
     dependents = [service]

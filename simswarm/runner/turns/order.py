@@ -4,20 +4,21 @@ Invariants:
     I1. Every service loses the node with most of its tasks, if the target includes that node.
     I2. A loss doesn't count for a limit whose `unless_down` accepts the same turn's outage of
         another service. It is repeated, so a node may get a second turn.
+    I3. Every flow with `entry` loses one of those nodes, if the target includes one.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from simswarm.runner.expectations.occurrences import find_starting_event
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.turns import Loss
 from simswarm.runner.state.view import ClusterView
-from simswarm.scenario.grammar.targets import Each
-from simswarm.scenario.model import Event, Scenario
+from simswarm.scenario.grammar.targets import Each, Target
+from simswarm.scenario.model import Event, Flow, Scenario
 from simswarm.scenario.model.expect import Availability
 from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.entropy import Entropy
@@ -29,14 +30,26 @@ _Placement: TypeAlias = Mapping[str, Mapping[str, int]]
 """Service → each running node that has tasks of it → their number."""
 
 
+class Entrance(NamedTuple):
+    """The nodes at which a flow enters the swarm."""
+
+    nodes: tuple[Target, ...]
+    accepted: tuple[str, ...]
+    """The services whose outage would hide the loss of such a node from the flow's limits."""
+
+
 class TurnOrder:
     """The nodes that one event has yet to take."""
 
-    def __init__(self, view: ClusterView, target: Each, losses: Sequence[Loss]) -> None:
+    def __init__(
+        self, view: ClusterView, target: Each, losses: Sequence[Loss], entrances: Sequence[Entrance]
+    ) -> None:
         """Begin the turns. `losses` are those that the scenario's limits must see."""
         self._view = view
         self._target = target
         self._losses = losses
+        self._entrances = list(entrances)
+        """Those that haven't lost a node yet."""
         self._nodes = Resolver(view, Entropy(0)).nodes([target])
         """The target is resolved once, since turns change who leads, and where tasks run."""
         self._taken: list[str] = []
@@ -65,6 +78,11 @@ class TurnOrder:
         """Record that a node's turn begins."""
         self._taken.append(node)
         placement = self._read_placement()
+        self._entrances = [
+            entrance
+            for entrance in self._entrances
+            if node not in self._list_entry_nodes(entrance, placement)
+        ]
         for loss in self._list_untested(placement):
             if node not in _list_fullest_nodes(placement[loss.service]):
                 continue
@@ -114,7 +132,17 @@ class TurnOrder:
                 usefulness[node] = usefulness.get(node, 0) + 1 / len(counts)
             if not visible and self._is_worth_moving(loss, placement):
                 usefulness |= {node: 0 for node in fullest if node not in usefulness}
+        for entrance in self._entrances:
+            for node in (nodes := self._list_entry_nodes(entrance, placement)):
+                usefulness[node] = usefulness.get(node, 0) + 1 / len(nodes)
         return usefulness
+
+    def _list_entry_nodes(self, entrance: Entrance, placement: _Placement) -> list[str]:
+        """Return the nodes whose turn would test an entrance; if possible, without being hidden."""
+        selected = Resolver(self._view, Entropy(0)).nodes(entrance.nodes)
+        down = self._view.truth.down
+        nodes = [node for node in selected if node in self._nodes and node not in down]
+        return [node for node in nodes if not _is_hidden(entrance, node, placement)] or nodes
 
     def _is_worth_moving(self, loss: Loss, placement: _Placement) -> bool:
         """Return True if a turn that hides a loss may put its service where the next one won't."""
@@ -138,7 +166,7 @@ def _list_fullest_nodes(counts: Mapping[str, int]) -> list[str]:
     return [node for node, count in counts.items() if count == most]
 
 
-def _is_hidden(loss: Loss, node: str, placement: _Placement) -> bool:
+def _is_hidden(loss: Loss | Entrance, node: str, placement: _Placement) -> bool:
     """Return True if a node's crash also begins an outage that is accepted."""
     return any([*placement.get(name, ())] == [node] for name in loss.accepted)
 
@@ -158,12 +186,30 @@ def list_losses_to_see(
     return list(dict.fromkeys(losses))
 
 
+def list_entrances(scenario: Scenario, view: ClusterView) -> list[Entrance]:
+    """Return the entrance of each flow that names its entry nodes."""
+    limits = [
+        expectation.availability for expectation in scenario.expect if expectation.availability
+    ]
+    entrances = []
+    for name, flow in view.flows.items():
+        own = (limit for limit in limits if _evaluates(limit, name, flow))
+        accepted = dict.fromkeys(service for limit in own for service in limit.unless_down)
+        if flow.entry is not None:
+            entrances.append(Entrance(tuple(flow.entry), tuple(accepted)))
+    return entrances
+
+
+def _evaluates(limit: Availability, name: str, flow: Flow) -> bool:
+    is_to_service = limit.service in (flow.service, flow.through)
+    return limit.flow == name or (limit.flow is None and is_to_service)
+
+
 def _list_needed_services(
     limit: Availability, view: ClusterView, inferred: InferenceResult
 ) -> Iterator[str]:
     named = inferred.services.find_preferring_exact_name(limit.service or "")
     yield from (service.name for service in inferred.list_needed_services(named))
     for name, flow in view.flows.items():
-        is_to_service = limit.service in (flow.service, flow.through)
-        if limit.flow == name or (limit.flow is None and is_to_service):
+        if _evaluates(limit, name, flow):
             yield from inferred.list_path(flow)

@@ -12,7 +12,7 @@ from simswarm.runner.faults.budget import CATCH_UP_TIME, find_passing_random_out
 from simswarm.runner.rest import SLICE, RestWait
 from simswarm.runner.simulation import Simulation
 from simswarm.runner.state.turns import Turn, TurnProgress
-from simswarm.runner.turns.order import TurnOrder, list_losses_to_see
+from simswarm.runner.turns.order import TurnOrder, list_entrances, list_losses_to_see
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.time import MINUTE, SECOND, Duration, Instant
 
@@ -71,7 +71,7 @@ class TurnTaker:
         self._work_limit = work_limit
         assert event.each is not None
         losses = list_losses_to_see(event, scenario, view, simulation.inferred)
-        self._order = TurnOrder(view, event.each, losses)
+        self._order = TurnOrder(view, event.each, losses, list_entrances(scenario, view))
         self._random_outages = find_passing_random_outages(scenario)
         self._progress = TurnProgress()
         self._turn: _TurnLength | None = None

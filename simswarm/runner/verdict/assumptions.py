@@ -12,8 +12,14 @@ from collections.abc import Iterable, Iterator
 from simswarm.runner.state.health_checks import UsedCheck
 from simswarm.runner.state.view import ClusterView
 from simswarm.runner.traffic.flows import TrafficRunner
+from simswarm.runner.verdict.start_assumptions import (
+    START_ASSUMPTIONS,
+    find_image_check_assumptions,
+    find_start_assumptions,
+)
 from simswarm.scenario.assumptions import (
     HEALTH_CHECK,
+    UNREAD_FILES,
     Assumption,
 )
 from simswarm.scenario.cluster_assumptions import cluster_assumptions, list_engine_assumptions
@@ -26,8 +32,9 @@ from simswarm.scenario.model.traffic import CheckingBalancer
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.scenario.programs.inference import InferenceResult, runs_applications
 from simswarm.scenario.programs.proxies import detect_proxy_program
+from simswarm.scenario.programs.proxy_gaps import describe_gaps
 from simswarm.scenario.programs.service_data import find_service_data
-from simswarm.scenario.programs.services import Services
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.model.specs import ServiceSpec
 from simswarm.worlds.sim.machine.images import (
@@ -125,9 +132,35 @@ def collect_assumptions(
         *_find_memory_assumptions(scenario, usage),
         *_find_data_assumptions(scenario),
         *_find_request_assumptions(inferred, usage),
+        *_find_unread_files(scenario, inferred.services, usage),
+        *find_image_check_assumptions(scenario, _list_launched(scenario, inferred.services, usage)),
+        *find_start_assumptions(scenario, inferred.services),
         *cluster_assumptions(scenario),
         *(list_engine_assumptions(scenario) if depends_on_engine else ()),
     ]
+
+
+def _list_launched(scenario: Scenario, services: Services, usage: Usage) -> Iterator[KnownService]:
+    for service in services if usage.launched else ():
+        images = (spec.task.container.image for spec in service.versions)
+        if not usage.launched.isdisjoint(find_image_entries(images, scenario)):
+            yield service
+
+
+def _find_unread_files(
+    scenario: Scenario, services: Services, usage: Usage
+) -> Iterator[Assumption]:
+    """Yield the gaps of the proxies whose written `calls` are taken to cover them."""
+    gaps = [
+        gap
+        for proxy in services
+        if scenario.applications.get(proxy.name, Application()).calls is not None
+        if proxy.name in usage.reached
+        for gap in describe_gaps(proxy, services)
+    ]
+    if gaps:
+        subjects, messages = zip(*gaps, strict=True)
+        yield Assumption.from_list(UNREAD_FILES, subjects, "; ".join(messages))
 
 
 def _find_missing_files(scenario: Scenario) -> Iterator[Assumption]:
@@ -289,7 +322,7 @@ def select_relevant_assumptions(
         )
     }
     if not is_about_tasks:
-        idle.add(HEALTH_CHECK)
+        idle |= {HEALTH_CHECK, *START_ASSUMPTIONS}
     is_used = {
         "state": depends_on_stored_data(scenario),
         "calls": runs_applications(scenario) or has_downtime_limit(scenario),

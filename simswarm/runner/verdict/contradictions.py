@@ -36,8 +36,8 @@ from simswarm.scenario.programs.traefik.backends import PORT_LABEL_HINT
 from simswarm.swarm.base.values import replace
 from simswarm.swarm.base.words import join_names
 
-CONTAINER_PROVIDER = "providers.docker"
-"""The name of the premise that Traefik sees the containers of its backends."""
+DISCOVERY_PREMISES = {"traefik": "providers.docker", "caddy": "caddy-docker-proxy"}
+"""For each proxy that reads labels, the name of the premise that it sees its backends."""
 
 
 def find_doubtful_assumptions(
@@ -113,7 +113,7 @@ def _describe_missing_port(
 
 
 def find_unseen_backends(run: RunFacts) -> Iterator[UnmetPremise]:
-    """Yield an `UnmetPremise` for each backend that gets requests, but that Traefik may not see."""
+    """Yield an `UnmetPremise` for each backend that gets requests, but that is unseen."""
     committed = run.simulation.view.committed
     services = Services(run.scenario)
     for service in services:
@@ -121,25 +121,26 @@ def find_unseen_backends(run: RunFacts) -> Iterator[UnmetPremise]:
         if current := committed.services_by_name.get(service.name):
             service.versions.append(current.service.spec)
     final_nodes = [facts.node for facts in committed.nodes.values()]
-    for route in dict.fromkeys(_list_traefik_routes(run)):
+    for route in dict.fromkeys(_list_label_routes(run)):
         proxy, backend = (services.by_name[name] for name in route)
         for nodes in (final_nodes, list(committed.used_nodes.values())):
             if unseen := explain_unseen_route(proxy, backend, services, nodes):
                 message = f"{unseen.reason}; {unseen.hint}"
-                yield UnmetPremise(CONTAINER_PROVIDER, "assumption", message)
+                name = DISCOVERY_PREMISES[detect_proxy_program(proxy)]
+                yield UnmetPremise(name, "assumption", message)
                 break
 
 
-def _list_traefik_routes(run: RunFacts) -> Iterator[tuple[str, str]]:
-    """Yield the name of each simulated Traefik with each backend that it may pass requests to."""
+def _list_label_routes(run: RunFacts) -> Iterator[tuple[str, str]]:
+    """Yield each simulated Traefik and Caddy with each backend that it may pass requests to."""
     inferred = run.simulation.inferred
     services = inferred.services
     for proxy in services:
         is_real = shorten_image_name(proxy.spec.task.container.image) in run.real_images
-        if is_real or detect_proxy_program(proxy) != "traefik":
+        if is_real or detect_proxy_program(proxy) not in DISCOVERY_PREMISES:
             continue
         labelled = [service for service in services if find_routing_label(proxy, service)]
-        # A request that is addressed to Traefik itself may be meant for any of its backends.
+        # A request that is addressed to the proxy itself may be meant for any of its backends.
         backends = [*labelled] if any(event.request for event in run.scenario.events) else []
         for flow in inferred.flows:
             if flow.through == proxy.name:

@@ -9,14 +9,26 @@ from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.remark import Remark
 from simswarm.scenario.grammar.targets import Running
 from simswarm.scenario.model import Scenario
-from simswarm.scenario.model.applications import Quorum
+from simswarm.scenario.model.applications import Application, Quorum
 from simswarm.scenario.one_shots import find_short_lived_services, is_periodic
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.scenario.programs.inference import InferenceResult
+from simswarm.scenario.programs.proxy_gaps import describe_gaps
 from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.programs.storage import is_volume_optional
+from simswarm.scenario.programs.stores import find_store
 from simswarm.scenario.safe_changes import Risk, assess_safety
 from simswarm.swarm.base.words import join_names
+
+
+def report_unread_files(run: RunFacts) -> Iterator[Remark]:
+    """Yield a note for each gap of a proxy that requests have passed, unless it has `calls`."""
+    services = run.simulation.inferred.services
+    for proxy in () if run.real_images else services:
+        written = run.scenario.applications.get(proxy.name, Application())
+        if proxy.name in run.usage.reached and written.calls is None:
+            for _, message in describe_gaps(proxy, services):
+                yield Remark("unread-file", "note", message)
 
 
 def report_gaps(run: RunFacts) -> Iterator[Remark]:
@@ -32,7 +44,13 @@ def report_gaps(run: RunFacts) -> Iterator[Remark]:
     ]
     tested = _find_services_in_requests(scenario, inferred)
     limits = (entry.availability for entry in scenario.expect if entry.availability)
-    tested.update(limit.service for limit in limits if limit.service and limit.measures_downtime)
+    measured = {limit.service for limit in limits if limit.measures_downtime}
+    # The downtime of a database says nothing about the sites that use it.
+    tested.update(
+        service.name
+        for service in services
+        if service.name in measured and not (inferred.flows and find_store(service, scenario))
+    )
     servers = (item.name for item in services if forecast_service(item.spec, scenario).is_server)
     # The calls of a real program are unknown.
     if not run.real_images and (unreached := [name for name in servers if name not in tested]):

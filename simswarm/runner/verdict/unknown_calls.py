@@ -8,12 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from simswarm.runner.expectations.request_subjects import find_request_subjects, reads_requests
 from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.premises import UnmetPremise
-from simswarm.scenario.model import Expectation
+from simswarm.scenario.model.applications import Application
 from simswarm.scenario.model.images import shorten_image_name
 from simswarm.scenario.programs.dead_ends import find_dead_ends
-from simswarm.scenario.programs.inference import InferenceResult, format_call
+from simswarm.scenario.programs.inference import format_call
+from simswarm.scenario.programs.nginx_lookups import RESOLVER_SETTING, list_doubtful_lookups
+from simswarm.scenario.programs.possible_needs import format_known_calls
+from simswarm.scenario.programs.proxy_gaps import list_gaps
+from simswarm.scenario.programs.reachability import find_unknown_hosts
 from simswarm.scenario.programs.services import KnownService
 from simswarm.scenario.programs.unknown_callees import (
     describe_empty_addresses,
@@ -25,19 +30,21 @@ from simswarm.swarm.base.words import join_names
 
 def find_unknown_routes(run: RunFacts) -> Iterator[UnmetPremise]:
     """Yield an `UnmetPremise` for each proxy at which requests end only for lack of its routes."""
-    if not any(entry.availability or _reads_flows(entry) for entry in run.scenario.expect):
+    if not any(entry.availability or reads_requests(entry.check) for entry in run.scenario.expect):
         return
     inferred = run.simulation.inferred
     for name, backends in find_dead_ends(run.scenario, inferred).items():
         proxy = inferred.services.by_name[name]
         if _runs_own_program(proxy, run):
             continue
+        gaps = list_gaps(proxy, inferred.services)
+        cause = f" ({gaps[0].description})" if gaps and gaps[0].subject else ""
         if proxy.tcp_ports:
             remedy = f"for each site, write a flow such as {{to: {backends[0]}, through: {name}}}"
         else:
             remedy = f"list them, as in applications: {{{name}: {{calls: [{backends[0]}]}}}}"
         message = (
-            "requests end here, because its routes aren't visible, and none reaches "
+            f"requests end here, because its routes aren't visible{cause}, and none reaches "
             f"{join_names(backends)}; {remedy}, or if it only serves files, "
             f"applications: {{{name}: {{calls: []}}}}"
         )
@@ -49,10 +56,7 @@ def find_unknown_callees(run: RunFacts) -> Iterator[UnmetPremise]:
     scenario = run.scenario
     inferred = run.simulation.inferred
     services = inferred.services
-    entries = dict.fromkeys(
-        entry for expectation in scenario.expect for entry in _list_entries(expectation, inferred)
-    )
-    for service in inferred.list_needed_services(list(entries)):
+    for service in _list_evaluated_services(run):
         addresses = list_empty_addresses(service, services, scenario)
         # The flows through a proxy state its calls.
         if not addresses or service.name in inferred.sites or _runs_own_program(service, run):
@@ -68,29 +72,55 @@ def find_unknown_callees(run: RunFacts) -> Iterator[UnmetPremise]:
         yield UnmetPremise(f"service '{service.name}'", "assumption", message)
 
 
-def _list_entries(expectation: Expectation, inferred: InferenceResult) -> Iterator[KnownService]:
-    """Yield the services whose responses an expectation evaluates."""
-    limits = expectation.availability
-    if limits is None:
-        flows = inferred.flows if _reads_flows(expectation) else ()
-    elif limits.max_downtime is None and not limits.has_request_limits:
-        return  # The number of tasks doesn't depend on calls.
-    else:
-        named = inferred.services.find_preferring_exact_name(limits.service or "")
-        yield from named
-        flows = tuple(
-            flow
-            for flow in inferred.flows
-            if flow.name == limits.flow
-            or (limits.flow is None and set(named) & set(inferred.list_entries(flow)[:1]))
+def find_unknown_resolvers(run: RunFacts) -> Iterator[UnmetPremise]:
+    """Yield an `UnmetPremise` for each nginx on a route that may be unable to look up a service."""
+    inferred = run.simulation.inferred
+    for proxy in _list_evaluated_services(run):
+        written = run.scenario.applications.get(proxy.name, Application())
+        is_stated = written.calls is not None or (
+            written.resolve and written.resolve.every != "once"
         )
-    for flow in flows:
-        yield from inferred.list_entries(flow)
+        hosts = list_doubtful_lookups(proxy, inferred.services)
+        if hosts and not (is_stated or _runs_own_program(proxy, run)):
+            message = (
+                f"it looks up {join_names(hosts)} with a `resolver` that may be missing, or not "
+                f"only Docker's; set {RESOLVER_SETTING} beside the route, or if the lookups work, "
+                f"write {format_known_calls(inferred, [proxy])}"
+            )
+            yield UnmetPremise(f"service '{proxy.name}'", "assumption", message)
 
 
-def _reads_flows(expectation: Expectation) -> bool:
-    condition = getattr(expectation.check, "condition", None)
-    return condition is not None and any(path.parts[0] == "flows" for path in condition.paths)
+def find_unknown_startup_hosts(run: RunFacts) -> Iterator[UnmetPremise]:
+    """Yield an `UnmetPremise` for each proxy on a route that needs an unknown name to start."""
+    inferred = run.simulation.inferred
+    services = inferred.services
+    nodes = {node.name.lower() for node in run.scenario.cluster.machines}
+    for proxy in _list_evaluated_services(run):
+        is_stated = run.scenario.applications.get(proxy.name, Application()).calls is not None
+        if proxy.proxy_config is None or proxy.may_reach_other_stacks or is_stated:
+            continue
+        needed = {services.translate_host(host, proxy) for host in proxy.proxy_config.startup_hosts}
+        unknown = (mention.host for mention in find_unknown_hosts(proxy, services))
+        hosts = dict.fromkeys(host for host in unknown if host in needed - nodes)
+        if hosts and not _runs_own_program(proxy, run):
+            message = (
+                f"it can't start without {join_names(hosts)}, but no service has that name; "
+                "correct its configuration, or if your DNS knows the name, "
+                f"write {format_known_calls(inferred, [proxy])}"
+            )
+            yield UnmetPremise(f"service '{proxy.name}'", "assumption", message)
+
+
+def _list_evaluated_services(run: RunFacts) -> list[KnownService]:
+    """Return the services whose responses an expectation depends on, including the proxies."""
+    inferred = run.simulation.inferred
+    names: list[str] = []
+    for expectation in run.scenario.expect:
+        flows, named = find_request_subjects(expectation.check, run.simulation.view.flows, inferred)
+        names += [service.name for service in inferred.list_needed_services(named)]
+        names += [name for flow in flows for name in inferred.list_path(flow)]
+    known = inferred.services.by_name
+    return [known[name] for name in dict.fromkeys(names) if name in known]
 
 
 def _runs_own_program(service: KnownService, run: RunFacts) -> bool:

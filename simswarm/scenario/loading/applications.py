@@ -12,11 +12,11 @@ from typing import NamedTuple
 from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.yamltext import Path
 from simswarm.scenario.host_names import CONFIGURATION, Mention
+from simswarm.scenario.loading.proxy_files import index_services
 from simswarm.scenario.loading.reading import Reading
 from simswarm.scenario.loading.stack_files import LoadedStack
 from simswarm.scenario.model import Flow
 from simswarm.scenario.model.applications import ANY_NETWORK, Application, Quorum
-from simswarm.scenario.model.stack import Stack
 from simswarm.scenario.programs.containers import forecast_service
 from simswarm.scenario.programs.inference import (
     InferenceResult,
@@ -92,9 +92,7 @@ def lint_unreachable_hosts(stack: LoadedStack) -> Iterator[Problem]:
     """
     if stack.has_errors:
         return
-    services = Services(
-        Stack("", {}, stack.config, stack.services, proxy_configs=stack.proxy_configs)
-    )
+    services = index_services((stack,), None)
     for caller in services:
         hosts = {mention.host: mention for mention in find_unreachable_hosts(caller, services)}
         for mention in hosts.values():

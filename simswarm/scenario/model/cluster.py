@@ -401,7 +401,7 @@ class Cluster(FrozenModel):
     client: ClientField | None = None
     """The docker CLI version to emulate, such as 28; default: the version of the engine."""
     volume_plugins: Mapping[str, VolumePlugin] = Field(default_factory=dict)
-    """Plugins for cluster volumes, by name, that are installed on all machines."""
+    """Volume drivers and plugins for cluster volumes that all machines have, by name."""
     secret_drivers: Mapping[str, SecretDriver] = Field(default_factory=dict)
     """Secret provider plugins, by name, that are installed on all machines."""
     log_drivers: ManyOrNone[Text] = ()
@@ -516,8 +516,9 @@ class Cluster(FrozenModel):
         """The type and name of each plugin that nodes report, built in or not."""
         secrets = ((SECRET_PROVIDER, name) for name in sorted(self.secret_drivers))
         logs = (("Log", name) for name in self.log_drivers)
+        volumes = (("Volume", name) for name in sorted(self.volume_plugins))
         built_in = defaults.list_builtin_plugins(get_version_rules(self.engine))
-        return tuple(dict.fromkeys((*built_in, *secrets, *logs)))
+        return tuple(dict.fromkeys((*built_in, *secrets, *logs, *volumes)))
 
     @property
     def manager_names(self) -> tuple[str, ...]:

@@ -17,6 +17,7 @@ from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
 from simswarm.scenario.unset_variables import PLACEHOLDER_PREFIX
 from simswarm.swarm.base.time import SECOND, Duration, parse_duration
 from simswarm.swarm.model.specs import ContainerSpec, ServiceSpec
+from simswarm.worlds.sim.machine.known_images import find_known_image
 
 _DEFAULT_INTERVAL: Duration = 30 * SECOND
 _UPSTREAMS = re.compile(r"\{\{[^}]*\bupstreams\b")
@@ -39,6 +40,12 @@ def has_upstreams(spec: ServiceSpec) -> bool:
     return any(
         proxies.CADDY_LABEL.match(key) and _UPSTREAMS.search(value) for key, value in spec.labels
     )
+
+
+def has_own_addresses(spec: ServiceSpec) -> bool:
+    """Return True if the labels of a service or of its containers use that template function."""
+    labels = proxies.get_lowercase_labels(spec).items()
+    return any(proxies.CADDY_LABEL.match(key) and _UPSTREAMS.search(value) for key, value in labels)
 
 
 def is_dropped_by_failed_poll(backend: ServiceSpec, proxy: ServiceSpec) -> bool:
@@ -70,16 +77,21 @@ def find_controller(proxy: KnownService, services: Services) -> KnownService | N
 
     The result is None unless the proxy is a caddy-docker-proxy, and a service has `upstreams`.
     """
-    if not _is_docker_proxy(proxy):
+    if not is_docker_proxy(proxy):
         return None
     if not any(has_upstreams(spec) for service in services for spec in service.versions):
         return None
+    return find_label_reader(proxy, services)
+
+
+def find_label_reader(proxy: KnownService, services: Services) -> KnownService:
+    """Return the instance that turns labels into a proxy's routes."""
     if not is_server_only(proxy.spec.task.container):
         return proxy
     controllers = (
         service
         for service in services
-        if _is_docker_proxy(service) and not is_server_only(service.spec.task.container)
+        if is_docker_proxy(service) and not is_server_only(service.spec.task.container)
     )
     # A controller in a stack that the scenario lacks is taken to have the same settings.
     return next(filter(proxy.shares_network, controllers), proxy)
@@ -87,10 +99,34 @@ def find_controller(proxy: KnownService, services: Services) -> KnownService | N
 
 def is_server_only(container: ContainerSpec) -> bool:
     """Return True for an instance that doesn't ask Docker, but gets routes from a controller."""
-    return (_read_variable(container, "MODE") or _read_flag(container, "mode")) == "server"
+    return _read_mode(container) == "server"
 
 
-def _is_docker_proxy(service: KnownService) -> bool:
+def is_controller_only(container: ContainerSpec) -> bool:
+    """Return True for an instance that finds routes for others, and serves no request itself."""
+    return _read_mode(container) == "controller"
+
+
+def _read_mode(container: ContainerSpec) -> str:
+    return _read_variable(container, "MODE") or _read_flag(container, "mode")
+
+
+def list_ingress_networks(container: ContainerSpec, backend: ServiceSpec) -> list[str]:
+    """Return the only networks on which an instance takes a backend's addresses; none for any."""
+    variables = dict(entry.partition("=")[::2] for entry in container.env)
+    flags = re.findall(r"--?ingress-networks[= ]([\w.,-]+)", " ".join(_list_words(container)))
+    label = proxies.get_lowercase_labels(backend).get("caddy_ingress_network")
+    text = label or variables.get("CADDY_INGRESS_NETWORKS") or "".join(flags[-1:])
+    return [] if PLACEHOLDER_PREFIX in text or not text else text.split(",")
+
+
+def lacks_plugin(container: ContainerSpec) -> bool:
+    """Return True for the official image of Caddy, which reads no labels."""
+    is_official = find_known_image(container.image).is_web_server
+    return is_official and not any("docker-proxy" in word for word in _list_words(container))
+
+
+def is_docker_proxy(service: KnownService) -> bool:
     """Return True if a service runs Caddy with the plugin, which any custom image may contain."""
     container = service.spec.task.container
     return proxies.detect_proxy_program(service) == "caddy" and (

@@ -8,12 +8,19 @@ from typing import NamedTuple
 
 from simswarm.scenario.model import applications as model
 from simswarm.scenario.programs.inference import InferenceResult
-from simswarm.scenario.programs.services import KnownService
+from simswarm.scenario.programs.nginx_lookups import (
+    RESOLVER_SETTING,
+    explain_failing_lookup,
+    find_lookup,
+)
+from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.scenario.programs.startup_lookups import (
     bypasses_virtual_ip,
     list_kept_hosts,
     list_startup_hosts,
 )
+from simswarm.swarm.base.time import SECOND, Duration
+from simswarm.swarm.base.values import replace
 from simswarm.worlds.sim.traffic.applications import Call
 
 
@@ -25,9 +32,14 @@ class CallPlan(NamedTuple):
     cached_names: tuple[str, ...]
 
     @property
+    def all_calls(self) -> list[Call]:
+        """All calls, including those for sites."""
+        return list(chain(self.calls, *self.sites.values()))
+
+    @property
     def called_names(self) -> list[str]:
-        """The names in all calls, including those for sites."""
-        return [name for call in chain(self.calls, *self.sites.values()) for name in call.names]
+        """The names in all calls."""
+        return [name for call in self.all_calls for name in call.names]
 
 
 def plan_calls(inferred: InferenceResult, name: str) -> CallPlan:
@@ -52,7 +64,12 @@ def plan_calls(inferred: InferenceResult, name: str) -> CallPlan:
     def convert(call: model.Call, *, is_guard: bool = False) -> Call:
         is_looked_up = is_guard and set(call.names).isdisjoint(kept_hosts)
         uses_dns = is_looked_up or not any(map(is_cached, call.names))
-        return Call(call.names, call.timeout, call.connections == "kept", call.optional, uses_dns)
+        planned = Call(
+            call.names, call.timeout, call.connections == "kept", call.optional, uses_dns
+        )
+        if service is None or (application.resolve is not None and not is_once):
+            return planned
+        return _apply_resolver(planned, service, services)
 
     calls = tuple(map(convert, application.calls or ()))
     sites = {
@@ -68,18 +85,46 @@ def plan_calls(inferred: InferenceResult, name: str) -> CallPlan:
     return CallPlan(calls, sites, tuple(dict.fromkeys((*names, *startup_hosts))))
 
 
-def list_kept_task_hosts(inferred: InferenceResult, caller: KnownService) -> dict[str, str]:
-    """Map each service whose tasks' addresses a caller never refreshes to the name that it uses."""
+def _apply_resolver(call: Call, proxy: KnownService, services: Services) -> Call:
+    """Return a call as nginx makes it if it has to ask its `resolver` for the address."""
+    lookup = find_lookup(proxy, call.names[0], services)
+    if lookup is None:
+        return call
+    if error := explain_failing_lookup(lookup):
+        return replace(call, uses_dns=True, lookup_error=f"{error}; set {RESOLVER_SETTING}")
+    # A virtual IP stays the same, so its cache has no effect.
+    is_changing = any(
+        bypasses_virtual_ip(host, services.find_by_name_or_alias(host)) for host in call.names
+    )
+    if is_changing and set(call.names).isdisjoint(list_kept_hosts(proxy, services)):
+        return replace(call, uses_dns=True, cache_time=lookup.cache_seconds * SECOND)
+    return call
+
+
+class KeptHost(NamedTuple):
+    """A name of a service's tasks, whose addresses a caller keeps although they change."""
+
+    name: str
+    cache_time: Duration | None
+    """The time after which the caller looks the name up again, or None if it never does."""
+
+
+def list_kept_task_hosts(inferred: InferenceResult, caller: KnownService) -> dict[str, KeptHost]:
+    """Map each service whose tasks' addresses a caller keeps to the name that it uses."""
     resolve = inferred.get_application(caller.name).resolve
-    if resolve is None or resolve.every != "once":
+    is_once = resolve is not None and resolve.every == "once"
+    if not is_once and caller.proxy_config is None:
         return {}
     plan = plan_calls(inferred, caller.name)
     services = inferred.services
     refreshed = set(list_startup_hosts(caller, services)) - set(list_kept_hosts(caller, services))
+    times: dict[str, Duration | None] = {
+        host: call.cache_time for call in plan.all_calls if call.cache_time for host in call.names
+    }
+    times |= {host: None for host in plan.cached_names if is_once and host not in refreshed}
     return {
-        callee.name: host
-        for host in plan.cached_names
-        if host not in refreshed
+        callee.name: KeptHost(host, time)
+        for host, time in times.items()
         for callee in services.resolve_from_caller(host, caller)
         if bypasses_virtual_ip(host, [callee])
     }

@@ -8,7 +8,12 @@ from __future__ import annotations
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
 from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
-from simswarm.scenario.programs.roles import is_data_server, is_server
+from simswarm.scenario.programs.roles import (
+    is_background_worker,
+    is_data_server,
+    is_server,
+    is_tunnel,
+)
 from simswarm.scenario.programs.routes import has_unknown_routes
 from simswarm.scenario.programs.services import KnownService
 from simswarm.swarm.model.specs import Replicated
@@ -70,6 +75,7 @@ def _may_be_backend(service: KnownService, scenario: Scenario, inferred: Inferen
     return (
         not (image.calls_nothing or image.holds == "database" or image.is_tool)
         and not (image.needs_manager or service.name.lower() in inferred.services.socket_proxies)
+        and not (is_background_worker(service) or is_tunnel(service))
         and any(spec.mode != Replicated(0) for spec in service.versions)
         and all(flow.source != service.name for flow in inferred.flows)
         and is_server(service, scenario)

@@ -159,10 +159,24 @@ def _list_auth_hosts(
     return configured + labelled
 
 
+def list_unknown_caddy_snippets(backend: KnownService, services: Services) -> list[str]:
+    """Return the names of the snippets that a service's labels import, and no label defines."""
+    names = [name for spec in backend.versions for name in _list_caddy_imports(spec)]
+    if not names:
+        return []
+    labels = (proxies.get_lowercase_labels(service.spec) for service in services)
+    headings = {value for own in labels for value in own.values()}
+    return [name for name in dict.fromkeys(names) if f"({name})" not in headings]
+
+
+def _list_caddy_imports(spec: ServiceSpec) -> list[str]:
+    labels = _list_caddy_labels(spec)
+    return [value.partition(" ")[0] for _, directive, value in labels if directive == "import"]
+
+
 def _list_caddy_auth_addresses(spec: ServiceSpec, everyone: Sequence[ServiceSpec]) -> list[str]:
     """Return the addresses of `forward_auth` in a service's labels, and in their snippets."""
-    imports = (value for _, directive, value in _list_caddy_labels(spec) if directive == "import")
-    snippets = {f"({value.partition(' ')[0]})" for value in imports}
+    snippets = {f"({name})" for name in _list_caddy_imports(spec)}
     return [
         address
         for other in (spec, *everyone)

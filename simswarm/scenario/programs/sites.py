@@ -65,7 +65,7 @@ def plan_sites(
             if called.isdisjoint(services.find_by_name_or_alias(host))
         )
         # The calls to these fail. On an external network, another stack may have the name.
-        if written is None and not proxy.is_on_external_network:
+        if not (own_calls or written == () or proxy.is_on_external_network):
             unknown = list_unknown_guards(proxy, backends, services)
             guard_hosts |= dict.fromkeys(guard.host for guard in unknown)
         sites[to] = Site(own_calls, tuple(Call(to=host) for host in guard_hosts), upstreams[to])

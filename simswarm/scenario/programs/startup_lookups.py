@@ -14,9 +14,12 @@ from simswarm.scenario.assumptions import Assumption
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Resolve
 from simswarm.scenario.programs import proxies
+from simswarm.scenario.programs.nginx_lookups import RESOLVER_SETTING
 from simswarm.scenario.programs.roles import is_server
 from simswarm.scenario.programs.services import KnownService, Services
 from simswarm.swarm.model.specs import EndpointMode, Replicated, RestartCondition
+
+VIRTUAL_IP_ADVICE = "call a virtual IP: the service's own name, without `dnsrr`"
 
 
 class StartupLookup(NamedTuple):
@@ -75,12 +78,16 @@ def infer_startup_lookup(
     return StartupLookup(assumption=always, advice=once if hosts else None)
 
 
-def describe_later_lookups(proxy: KnownService) -> str | None:
-    """Return the change that makes a proxy look names up while it runs; None if none is known."""
+def describe_later_lookups(proxy: KnownService, *, follows_tasks: bool = False) -> str | None:
+    """Return the change that makes a proxy look names up while it runs; None if none is known.
+
+    With `follows_tasks`, it must also follow the changing addresses of tasks. nginx can't do that
+    without failing requests, because it keeps each response for a while.
+    """
     program = proxy.proxy_config.program if proxy.proxy_config else None
     match program or proxies.detect_proxy_program(proxy):
-        case "nginx":
-            return "set `resolver 127.0.0.11;` and give `proxy_pass` the host in a variable"
+        case "nginx" if not follows_tasks:
+            return f"set {RESOLVER_SETTING} and give `proxy_pass` the host in a variable"
         case "haproxy":
             return "give its servers `resolvers` with 127.0.0.11, and `init-addr none`"
     return None

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import islice
 
 from simswarm.scenario.proxy_configs.includes import MAX_DEPTH, ConfigFile, Line, inline_includes
-from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool
+from simswarm.scenario.proxy_configs.pools import Pool
+from simswarm.scenario.upstreams import Gap
 
 _TOKEN = re.compile(
     r"""\#[^\n]* | \\\r?\n | \n | "(?:\\.|[^"\\])*+"? | `[^`]*`?
@@ -25,6 +26,12 @@ _NETWORK_PREFIX = re.compile(r"^tcp[46]?/")
 _PROXY_DIRECTIVES = ("reverse_proxy", "php_fastcgi", "forward_auth", "proxy")
 _MEMBER_DIRECTIVES = ("to", "upstream")
 """The directives that add addresses within the block of one of `_PROXY_DIRECTIVES`."""
+_FAILOVER_DIRECTIVES = (
+    *("lb_retries", "lb_try_duration", "health_uri", "health_path", "health_port", "fail_duration"),
+    *("try_duration", "health_check", "fail_timeout"),  # version 1
+)
+"""The directives that turn on retries or health checks, unless their value is zero."""
+_ZERO = re.compile(r"0+[a-z]*")
 _UNREAD_DIRECTIVES = ("dynamic", "fastcgi")
 _MATCHER_PREFIXES = ("/", "@", "*")
 _EXCLUSIVE_DIRECTIVES = ("handle", "handle_path")
@@ -41,6 +48,17 @@ class _Directive:
     addresses: list[str]
     scope: tuple[int, ...]
     """The positions of the site and of the exclusive blocks that contain the directive."""
+    path: str
+    settings: dict[str, str] = field(default_factory=dict)
+    """The first argument of each other directive in its block."""
+
+    def build_pool(self) -> Pool:
+        fails_over = any(
+            not _ZERO.fullmatch(self.settings.get(name, "0")) for name in _FAILOVER_DIRECTIVES
+        )
+        uses_only_first = self.settings.get("lb_policy") == "first" and not fails_over
+        addresses = self.addresses[:1] if uses_only_first else self.addresses
+        return Pool(tuple(addresses), self.path, fails_over=fails_over)
 
     def is_in_scope_of(self, other: _Directive) -> bool:
         return self.scope[: len(other.scope)] == other.scope
@@ -57,18 +75,20 @@ def list_snippets(text: str) -> list[str]:
     return [word[1:-1] for word in headings if word.startswith("(") and word.endswith(")")]
 
 
-def find_pools(files: Sequence[ConfigFile]) -> Iterator[Pool]:
-    """Yield a pool for each directive in these files that passes requests on, or asks a guard."""
+def find_pools(files: Sequence[ConfigFile]) -> Iterator[Pool | Gap]:
+    """Yield a pool for each directive that passes requests on or asks a guard, and the gaps."""
     parts: dict[str, list[Line]] = {}
     for file in files:
-        if not _add_parts(file, parts) or _JSON.match(file.text):
-            yield UNKNOWN_POOL
+        if _JSON.match(file.text):
+            yield Gap(path=file.path, reason="program")
+        if not _add_parts(file, parts):
+            yield Gap(path=file.path, reason="syntax")
     lines = inline_includes(parts, files)
-    if lines is None or any(_is_unread(words[0], words[1:]) for words in lines):
-        yield UNKNOWN_POOL
+    unread = (path for words, path, _ in lines or () if _is_unread(words[0], words[1:]))
+    yield from (Gap(path=path, reason="syntax") for path in dict.fromkeys(unread))
     directives = list(islice(_read_directives(lines or ()), _MAX_DIRECTIVES + 1))
-    if len(directives) > _MAX_DIRECTIVES:
-        yield UNKNOWN_POOL
+    if lines is None or len(directives) > _MAX_DIRECTIVES:
+        yield Gap(path=files[0].path, reason="limit")
     sites = [directive for directive in directives if not directive.is_guard]
     guards = [directive for directive in directives if directive.is_guard]
     # A request leaves a `handle` block that doesn't respond to it.
@@ -77,8 +97,8 @@ def find_pools(files: Sequence[ConfigFile]) -> Iterator[Pool]:
         asked = [guard for guard in guards if site.is_in_scope_of(guard)]
         asked += [guard for guard in leaky if guard.is_in_scope_of(site)]
         addresses = dict.fromkeys(address for guard in asked for address in guard.addresses)
-        yield Pool(tuple(site.addresses), guards=tuple(addresses))
-    yield from (Pool(tuple(guard.addresses), role="guard") for guard in guards)
+        yield site.build_pool()._replace(guards=tuple(addresses))
+    yield from (guard.build_pool()._replace(role="guard") for guard in guards)
 
 
 def _add_parts(file: ConfigFile, parts: dict[str, list[Line]]) -> bool:
@@ -98,7 +118,7 @@ def _add_parts(file: ConfigFile, parts: dict[str, list[Line]]) -> bool:
         elif words[0] == "}" and depth:
             depth -= 1
         if not is_outer_brace:
-            lines.append(Line(words, _list_included_parts(words, file)))
+            lines.append(Line(words, file.path, _list_included_parts(words, file)))
     return not depth
 
 
@@ -111,28 +131,32 @@ def _list_included_parts(words: Sequence[str], file: ConfigFile) -> Sequence[str
     return ()
 
 
-def _read_directives(lines: Iterable[Sequence[str]]) -> Iterator[_Directive]:
+def _read_directives(lines: Iterable[Line]) -> Iterator[_Directive]:
     """Yield the directives that have addresses. Their blocks add further addresses afterwards."""
-    blocks: list[tuple[tuple[int, ...], list[str] | None]] = []
-    """For each open block, its scope, and the addresses of its directive if it has any."""
-    for position, (name, *arguments) in enumerate(lines):
-        scope, members = blocks[-1] if blocks else ((), None)
+    blocks: list[tuple[tuple[int, ...], _Directive | None]] = []
+    """For each open block, its scope, and its directive if that has addresses."""
+    for position, ((name, *arguments), path, _) in enumerate(lines):
+        scope, parent = blocks[-1] if blocks else ((), None)
         addresses = [
             _NETWORK_PREFIX.sub("", word)
             for word in arguments
             if word != "{" and not word.startswith(_MATCHER_PREFIXES)
         ]
         is_read = not _is_unread(name, arguments)
+        directive = None
         if is_read and name in _PROXY_DIRECTIVES:
-            yield _Directive(name == "forward_auth", addresses, scope)
-        elif is_read and name in _MEMBER_DIRECTIVES and members is not None:
-            members += addresses
+            directive = _Directive(name == "forward_auth", addresses, scope, path)
+            yield directive
+        elif is_read and name in _MEMBER_DIRECTIVES and parent is not None:
+            parent.addresses.extend(addresses)
+        elif arguments and parent is not None:
+            parent.settings[name] = arguments[0]
         if (name, *arguments)[-1] == "{":
             # A file's only site needs no braces, so its directives can be outermost blocks too.
             is_site = not blocks and name not in ("route", *_PROXY_DIRECTIVES)
             if (is_site or name in _EXCLUSIVE_DIRECTIVES) and len(scope) < MAX_DEPTH:
                 scope = (*scope, position)
-            blocks.append((scope, addresses if name in _PROXY_DIRECTIVES else None))
+            blocks.append((scope, directive))
         elif name == "}" and blocks:
             blocks.pop()
 

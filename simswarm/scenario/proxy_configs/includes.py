@@ -24,20 +24,21 @@ class Line(NamedTuple):
     """A statement, or the beginning or end of a block."""
 
     words: Sequence[str]
+    path: str
     included: Sequence[str] = ()
     """The names of the parts that follow it."""
 
 
 def inline_includes(
     parts: Mapping[str, Sequence[Line]], files: Sequence[ConfigFile]
-) -> list[Sequence[str]] | None:
-    """Return the words of each line of a whole configuration, or None if it is too large.
+) -> list[Line] | None:
+    """Return the lines of a whole configuration, or None if it is too large.
 
     Args:
         parts: The lines of each file by its path, and those of any snippets by their names.
         files: The files. One that another includes counts only where it is included.
     """
-    lines: list[Sequence[str]] = []
+    lines: list[Line] = []
     visited = set()
     steps_left = _MAX_LINES
 
@@ -50,9 +51,9 @@ def inline_includes(
         if steps_left < 0 or len(chain) > MAX_DEPTH:
             return False
         visited.add(name)
-        for words, included in parts.get(name, ()):
-            lines.append(words)
-            if not all(visit(other, (*chain, name)) for other in included):
+        for line in parts.get(name, ()):
+            lines.append(line)
+            if not all(visit(other, (*chain, name)) for other in line.included):
                 return False
         return True
 

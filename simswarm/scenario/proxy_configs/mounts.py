@@ -15,7 +15,7 @@ from typing import NamedTuple
 from simswarm.docker.compose.model import Config, ServiceConfig
 from simswarm.files.userfiles import decode_text
 from simswarm.scenario.secrets_configs import MAX_BYTES, Files
-from simswarm.scenario.upstreams import Program
+from simswarm.scenario.upstreams import Gap, GapReason, Program
 
 _TARGETS: dict[Program, re.Pattern[str]] = {
     "nginx": re.compile(r"/(etc|conf|config)/nginx/|/nginx/conf/|/nginx[^/]*\.conf(\.template)?/$"),
@@ -93,12 +93,12 @@ class MountedFiles:
         self._listings: dict[str, list[str] | None] = {}
         self._bytes_left = MAX_BYTES
         self._comparisons_left = _MAX_COMPARISONS
-        self.is_complete = True
-        """False if a file or directory that the proxy uses couldn't be read."""
+        self.gaps: list[Gap] = []
+        """The files and directories that the proxy uses, but that couldn't be read."""
 
     def list_loaded(self, mount: Mount) -> list[Mount]:
         """Return the files of a mount that the proxy loads even if no other file includes them."""
-        if mount.source is None or self._list(mount.source) is None:
+        if self._list(mount) is None:
             return [mount]
         top = self.find(f"{mount.target}/*")
         main = [file for file in top if posixpath.basename(file.target) in _MAIN_FILES]
@@ -106,7 +106,8 @@ class MountedFiles:
             # The official image of nginx turns its templates into files that the main one includes.
             return [*main, *self.find(f"{mount.target}/templates/*.template")]
         loaded = [file for file in top if _LOADED_FILE.search(file.target)]
-        self.is_complete &= bool(loaded)
+        if not loaded:
+            self._add_gap(mount.target, "unreadable")
         return loaded
 
     def find(self, pattern: str) -> list[Mount]:
@@ -115,20 +116,26 @@ class MountedFiles:
         found: dict[str, Mount] = {}
         for mount in self._mounts:
             root = mount.target.split("/")
-            if len(root) <= len(parts) and all(map(self._matches, root, parts)):
+            if len(root) <= len(parts) and self._matches(mount.target, root, parts):
                 entries = [mount]
                 for part in parts[len(root) :]:
                     entries = [child for entry in entries for child in self._select(entry, part)]
                 found |= {entry.target: entry for entry in entries}
-        return [
-            entry
-            for entry in found.values()
-            if entry.source is None or self._list(entry.source) is None
-        ]
+        return [entry for entry in found.values() if self._list(entry) is None]
+
+    def explain_absence(self, path: str) -> GapReason | None:
+        """Return the reason why `find` lacks a path, or None if no mount contains the path."""
+        around = [mount for mount in self._mounts if path.startswith(f"{mount.target}/")]
+        if not around:
+            return None
+        return "outside" if around[-1].source is None else "unreadable"
 
     def read(self, file: Mount) -> str:
         """Return the text of a file; no text if it is unreadable, binary, or too much in all."""
-        if file.source is not None and self._bytes_left:
+        if file.source is None:
+            self._add_gap(file.target, "outside")
+            return ""
+        if self._bytes_left:
             base = self._files.locate(file.source)
             with suppress(OSError):
                 data = self._files.named.read(file.source, "hosts", self._bytes_left, base)
@@ -138,38 +145,43 @@ class MountedFiles:
                 is_binary = "\0" in text or (b"\0" in data and "\ufffd" in text)
                 if self._bytes_left and not is_binary:
                     return text
-        self.is_complete = False
+        self._add_gap(file.target, "unreadable" if self._bytes_left else "limit")
         return ""
+
+    def _add_gap(self, path: str, reason: GapReason) -> None:
+        self.gaps.append(Gap(path=path, reason=reason))
 
     def _select(self, directory: Mount, pattern: str) -> list[Mount]:
         """Return the entries of a directory whose names match a pattern, except hidden ones."""
         source, target = directory
-        if source is None:
-            return []
-        names = self._list(source) or []
+        names = self._list(directory) or []
         if len(names) > self._comparisons_left:
-            self.is_complete = False
+            self._add_gap(target, "limit")
             return []
         return [
             Mount(f"{source}/{name}", f"{target}/{name}")
             for name in names
-            if not name.startswith(".") and self._matches(name, pattern)
+            if not name.startswith(".") and self._matches(target, [name], [pattern])
         ]
 
-    def _matches(self, name: str, pattern: str) -> bool:
-        if not self._comparisons_left:
-            self.is_complete = False
+    def _matches(self, place: str, names: Sequence[str], patterns: Sequence[str]) -> bool:
+        """Return True if each name matches its pattern. `place` is the path that they belong to."""
+        if len(names) > self._comparisons_left:
+            self._add_gap(place, "limit")
             return False
-        self._comparisons_left -= 1
-        return fnmatchcase(name, pattern)
+        self._comparisons_left -= len(names)
+        return all(map(fnmatchcase, names, patterns))
 
-    def _list(self, source: str) -> list[str] | None:
-        """Return the names in a directory, or None for anything else."""
+    def _list(self, entry: Mount) -> list[str] | None:
+        """Return the names in a directory of the project, or None for anything else."""
+        source = entry.source
+        if source is None:
+            return None
         if source not in self._listings:
             try:
                 names = self._files.named.list_directory(source, self._files.locate(source))
             except OSError:
                 names = []
-                self.is_complete = False
+                self._add_gap(entry.target, "unreadable")
             self._listings[source] = names
         return self._listings[source]

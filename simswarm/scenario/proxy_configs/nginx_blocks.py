@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
-from simswarm.scenario.proxy_configs.includes import MAX_DEPTH
+from simswarm.scenario.proxy_configs.includes import MAX_DEPTH, Line
 
 _TOKEN = re.compile(
     r"""\#[^\n]* | "(?:\\.|[^"\\])*+" | '(?:\\.|[^'\\])*+' | [{};]
@@ -24,8 +24,12 @@ class Block:
     name: str
     arguments: Sequence[str]
     parent: Block | None
+    path: str
+    """The file in which the block begins."""
     directives: dict[str, list[Sequence[str]]] = field(default_factory=dict)
     """The arguments of the block's directives by their names, including those under an `if`."""
+    directive_paths: dict[str, str] = field(default_factory=dict)
+    """The file of the last directive with each name, which may be an included one."""
 
     def get_all(self, name: str) -> Sequence[Sequence[str]]:
         """Return the arguments of each directive with this name."""
@@ -58,22 +62,23 @@ def split_lines(text: str) -> list[list[str]] | None:
     return None if words or depth else lines
 
 
-def read_blocks(lines: Iterable[Sequence[str]]) -> list[Block] | None:
+def read_blocks(lines: Iterable[Line]) -> list[Block] | None:
     """Return the blocks in some results of `split_lines`, or None if they are nested too deeply."""
-    blocks = [Block("", (), None)]
+    blocks = [Block("", (), None, "")]
     stack = blocks[:]
-    for *words, end in lines:
+    for (*words, end), path, _ in lines:
         if end == "}":
             stack.pop()
         elif end == ";":
             stack[-1].directives.setdefault(words[0], []).append(words[1:])
+            stack[-1].directive_paths[words[0]] = path
         elif len(stack) > MAX_DEPTH:
             return None
         # The files of `conf.d` are within `http`, even if the main file isn't in the project.
         elif words[0] in ("http", "if", "limit_except"):
             stack.append(stack[-1])
         else:
-            blocks.append(Block(words[0], words[1:], stack[-1]))
+            blocks.append(Block(words[0], words[1:], stack[-1], path))
             stack.append(blocks[-1])
     return blocks
 
@@ -82,8 +87,8 @@ class Guards:
     """The locations that nginx asks before it handles a request."""
 
     def __init__(self, blocks: Sequence[Block]) -> None:
-        self.is_complete = True
-        """False if an `auth_request` may lead to another location than the one that was found."""
+        self.uncertain_paths: dict[str, None] = {}
+        """The files whose `auth_request` may lead to another location than the one found."""
         locations = [block for block in blocks if block.name == "location" and block.arguments]
         self._by_path = {(block.server, "".join(block.arguments)): block for block in locations}
         self._with_patterns = {server for server, path in self._by_path if path.startswith("~")}
@@ -105,17 +110,20 @@ class Guards:
         return block in self.locations and "internal" in block.directives
 
     def _find_guard(self, block: Block) -> Block | None:
-        written = (
-            words for scope in block.list_scopes() for words in scope.get_all("auth_request")
+        scope = next(
+            (scope for scope in block.list_scopes() if scope.get_all("auth_request")), None
         )
-        uri = "".join(next(written, ["off"])).partition("?")[0]
+        if scope is None:
+            return None
+        uri = "".join(scope.get_all("auth_request")[0]).partition("?")[0]
         if uri == "off":
             return None
         guard = self._find_location(block.server, uri)
         is_certain = guard is not None and (
             "".join(guard.arguments).endswith(uri) or block.server not in self._with_patterns
         )
-        self.is_complete &= is_certain and "$" not in uri
+        if not is_certain or "$" in uri:
+            self.uncertain_paths[scope.directive_paths["auth_request"]] = None
         return guard
 
     def _find_location(self, server: Block, uri: str) -> Block | None:

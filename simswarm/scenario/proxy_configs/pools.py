@@ -5,20 +5,23 @@ from __future__ import annotations
 import re
 from typing import Literal, NamedTuple
 
+from simswarm.scenario.upstreams import Lookup
+
 
 class Pool(NamedTuple):
     """The addresses among which a proxy chooses for a request, as its configuration has them."""
 
     addresses: tuple[str, ...]
+    path: str
+    """The file that has the addresses."""
     is_resolved_once: bool = False
     role: Literal["site", "guard", "lookup"] = "site"
     """A `guard` is asked about requests. A `lookup` only has to resolve when the proxy starts."""
     guards: tuple[str, ...] = ()
     """The addresses that the proxy asks before it passes a request on to this pool."""
-
-
-UNKNOWN_POOL = Pool(())
-"""Stands for a part of a configuration that may pass requests on, but isn't understood."""
+    fails_over: bool = False
+    """True if the proxy avoids an address that doesn't respond."""
+    lookup: Lookup | None = None
 
 
 def parse_host(address: str) -> str:

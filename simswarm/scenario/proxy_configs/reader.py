@@ -17,14 +17,14 @@ from simswarm.scenario.proxy_configs.mounts import (
     find_configured_program,
     list_mounts,
 )
-from simswarm.scenario.proxy_configs.pools import UNKNOWN_POOL, Pool, parse_host
+from simswarm.scenario.proxy_configs.pools import Pool, parse_host
 from simswarm.scenario.proxy_configs.templates import (
     fill_template,
     find_host_variables,
     find_label_variables,
 )
 from simswarm.scenario.secrets_configs import Files
-from simswarm.scenario.upstreams import Program, ProxyConfig, Upstream
+from simswarm.scenario.upstreams import Gap, Lookup, Program, ProxyConfig, Upstream
 from simswarm.swarm.model.networks import extract_service_name
 from simswarm.worlds.sim.machine.known_images import find_known_image
 
@@ -40,12 +40,14 @@ _NGINX_ROOT = "/etc/nginx"
 _NGINX_PART = re.compile(r"/etc/nginx/conf\.d/[^/]+\.conf")
 _STOCK_INCLUDE = re.compile(r"(/etc/nginx/)?(conf\.d|sites-enabled)/(\*|default)(\.conf)?")
 """The files of the default site in an official image, which has no routes."""
+_PLAIN_PATH = re.compile(r"[\w./*-]{1,200}(\*|\.[A-Za-z]{2,9})")
 _MAX_ADDRESSES = 1000
+_MAX_GAPS = 10
 
 
 class _Syntax(NamedTuple):
     list_includes: Callable[[str], list[str]]
-    find_pools: Callable[[Sequence[ConfigFile]], Iterator[Pool]]
+    find_pools: Callable[[Sequence[ConfigFile]], Iterator[Pool | Gap]]
     list_snippets: Callable[[str], list[str]] = lambda text: []
     """Returns the names that a file defines, and that an include may have instead of a path."""
 
@@ -86,15 +88,17 @@ def read_proxy_configs(
             continue
         # A live run has the real values of env files, of which a lock may keep only services.
         labels = {} if files.keep_secrets else find_label_variables(service.environment)
-        pools, has_template = _find_pools(config, service, programs, files, labels | hosts)
-        upstreams, lookups, is_complete = _keep_service_names(pools, config)
+        pools, gaps, has_template = _find_pools(config, service, programs, files, labels | hosts)
+        gaps += _find_unknown_addresses(pools, config)
+        upstreams, lookups = _keep_service_names(pools, config)
         found[service.name] = ProxyConfig(
             program=next(iter(programs.values())),
             sources=sources,
             variables=variables if has_template else None,
             upstreams=upstreams,
             lookups=lookups,
-            is_complete=is_complete,
+            is_complete=not gaps,
+            gaps=_select_gaps(gaps),
         )
     return found
 
@@ -105,28 +109,50 @@ def _find_pools(
     programs: Mapping[Mount, Program],
     files: Files,
     hosts: Mapping[str, str],
-) -> tuple[list[Pool], bool]:
-    """Return the pools of a service, and True if a template with the variables `hosts` was read."""
+) -> tuple[list[Pool], list[Gap], bool]:
+    """Return a service's pools and gaps, and True if a template with `hosts` was read."""
     is_official = find_known_image(service.image).is_web_server
-    pools = []
+    pools, gaps = list[Pool](), list[Gap]()
     has_template = False
     for program in dict.fromkeys(programs.values()):
+        own = [mount for mount in programs if programs[mount] == program]
         syntax = _SYNTAXES.get(program)
         if syntax is None:
-            pools.append(UNKNOWN_POOL)
+            gaps += [Gap(path=mount.target, reason="program") for mount in own]
             continue
         mounted = MountedFiles(list_mounts(config, service), files)
-        own = (mount for mount in programs if programs[mount] == program)
         loaded = [file for mount in own for file in mounted.list_loaded(mount)]
         texts, missing = _read_with_includes(_select_roots(loaded), syntax, mounted)
         for index, file in enumerate(texts):
             if program == "nginx" and file.path.endswith(".template"):
                 texts[index] = file._replace(text=fill_template(file.text, hosts))
                 has_template = True
-        pools += _limit_addresses(syntax.find_pools(texts))
-        if not mounted.is_complete or any(_may_hide_routes(name, is_official) for name in missing):
-            pools.append(UNKNOWN_POOL)
-    return pools, has_template
+        found, unclear = _limit_addresses(syntax.find_pools(texts))
+        unread = [gap for name, gap in missing.items() if _may_hide_routes(name, is_official)]
+        gaps += [*mounted.gaps, *unread, *unclear]
+        has_main_file = is_official or any(file.path.endswith("/nginx.conf") for file in texts)
+        # The settings for a certificate often have a `resolver`, for OCSP stapling.
+        may_hide_resolver = mounted.gaps or unread or any("ssl" in name for name in missing)
+        if may_hide_resolver or not has_main_file or any(gap.reason == "syntax" for gap in unclear):
+            found = list(map(_doubt_missing_resolver, found))
+        pools += found
+    return pools, gaps, has_template
+
+
+def _doubt_missing_resolver(pool: Pool) -> Pool:
+    lacks_resolver = pool.lookup is not None and pool.lookup.resolver == "none"
+    return pool._replace(lookup=Lookup(resolver="unknown")) if lacks_resolver else pool
+
+
+def _select_gaps(gaps: Sequence[Gap]) -> tuple[Gap, ...]:
+    """Return the first gap of each file, without those of the directories around these files."""
+    first: dict[str, Gap] = {}
+    for gap in gaps:
+        first.setdefault(gap.path, gap)
+    kept = list(first.values())[:_MAX_GAPS]
+    return tuple(
+        gap for gap in kept if not any(other.path.startswith(f"{gap.path}/") for other in kept)
+    )
 
 
 def _select_roots(loaded: Sequence[Mount]) -> Sequence[Mount]:
@@ -138,15 +164,15 @@ def _select_roots(loaded: Sequence[Mount]) -> Sequence[Mount]:
 
 def _read_with_includes(
     loaded: Sequence[Mount], syntax: _Syntax, mounted: MountedFiles
-) -> tuple[list[ConfigFile], set[str]]:
-    """Return the texts of some files and of all that they include, and the names not read."""
+) -> tuple[list[ConfigFile], dict[str, Gap]]:
+    """Return the texts of some files and of their includes, and a gap for each name not read."""
     texts = []
-    missing = set()
+    missing = {}
     pending = list(dict.fromkeys(loaded))
     known = set(pending)
     for file in pending:
         if file.target.endswith((".json", ".yml", ".yaml")):
-            missing.add(file.target)
+            missing[file.target] = Gap(path=file.target, reason="program")
             continue
         text = mounted.read(file)
         includes = {}
@@ -159,9 +185,23 @@ def _read_with_includes(
             known.update(included)
             includes[pattern] = [other.target for other in included]
             if not included:
-                missing.add(pattern)
+                place = places[1] if syntax is _SYNTAXES["nginx"] else places[0]
+                missing[pattern] = _explain_missing_include(place, file, mounted)
         texts.append(ConfigFile(file.target, text, includes))
-    return texts, missing.difference(*(syntax.list_snippets(file.text) for file in texts))
+    snippets = {name for file in texts for name in syntax.list_snippets(file.text)}
+    return texts, {name: gap for name, gap in missing.items() if name not in snippets}
+
+
+def _explain_missing_include(path: str, parent: Mount, mounted: MountedFiles) -> Gap:
+    """Return the gap for an included path that wasn't found.
+
+    The path is text from a file that may be private, so it is kept only if it looks like that of a
+    configuration, in a mount or in the proxy's own directory.
+    """
+    reason = mounted.explain_absence(path)
+    if _PLAIN_PATH.fullmatch(path) and (reason or find_configured_program(posixpath.dirname(path))):
+        return Gap(path=path, reason=reason or "outside")
+    return Gap(path=parent.target, reason="include")
 
 
 def _may_hide_routes(name: str, is_official: bool) -> bool:
@@ -170,34 +210,46 @@ def _may_hide_routes(name: str, is_official: bool) -> bool:
     return not (is_stock or _FILE_WITHOUT_ROUTES.search(name))
 
 
-def _limit_addresses(pools: Iterator[Pool]) -> list[Pool]:
-    """Return the first pools, so that a huge configuration can't stall everything that follows."""
-    kept: list[Pool] = []
+def _limit_addresses(found: Iterator[Pool | Gap]) -> tuple[list[Pool], list[Gap]]:
+    """Return the first pools and gaps, so that a huge configuration can't stall what follows."""
+    pools, gaps = list[Pool](), list[Gap]()
     count = 0
-    for pool in pools:
-        count += (len(pool.addresses) or 1) + len(pool.guards)
+    for item in found:
+        if isinstance(item, Gap):
+            gaps.append(item)
+            continue
+        count += (len(item.addresses) or 1) + len(item.guards)
         if count > _MAX_ADDRESSES:
-            return [*kept, UNKNOWN_POOL]
-        kept.append(pool)
-    return kept
+            return pools, [*gaps, Gap(path=item.path, reason="limit")]
+        pools.append(item)
+    return pools, gaps
+
+
+def _find_unknown_addresses(pools: Sequence[Pool], config: Config) -> Iterator[Gap]:
+    """Yield a gap for each pool with an address that may stand for a service, but names none."""
+    for pool in pools:
+        _, are_all_known = _select_hosts(pool.addresses, config)
+        if pool.role != "lookup" and not (pool.addresses and are_all_known):
+            yield Gap(path=pool.path, reason="address")
 
 
 def _keep_service_names(
     pools: Sequence[Pool], config: Config
-) -> tuple[tuple[Upstream, ...], tuple[str, ...], bool]:
-    """Return the upstreams and lookups that can name a service, and True if nothing else can."""
+) -> tuple[tuple[Upstream, ...], tuple[str, ...]]:
+    """Return the upstreams and the lookups that can name a service."""
     guards: dict[Upstream, list[str]] = {}
     lookups: list[str] = []
-    is_complete = all(pool.addresses for pool in pools)
     for pool in pools:
-        hosts, are_all_known = _select_hosts(pool.addresses, config)
+        hosts, _ = _select_hosts(pool.addresses, config)
         if pool.role == "lookup":
             lookups += hosts
-            continue
-        is_complete &= are_all_known
-        if hosts:
+        elif hosts:
             upstream = Upstream(
-                hosts=hosts, is_resolved_once=pool.is_resolved_once, is_guard=pool.role == "guard"
+                hosts=hosts,
+                is_resolved_once=pool.is_resolved_once,
+                is_guard=pool.role == "guard",
+                fails_over=pool.fails_over if len(hosts) > 1 else None,
+                lookup=pool.lookup,
             )
             guards.setdefault(upstream, []).extend(_select_hosts(pool.guards, config)[0])
     upstreams = tuple(
@@ -205,11 +257,7 @@ def _keep_service_names(
         for upstream, asked in guards.items()
     )
     kept = ProxyConfig(upstreams=upstreams).kept_hosts
-    return (
-        upstreams,
-        tuple(host for host in dict.fromkeys(lookups) if host not in kept),
-        is_complete,
-    )
+    return upstreams, tuple(host for host in dict.fromkeys(lookups) if host not in kept)
 
 
 def _select_hosts(addresses: Sequence[str], config: Config) -> tuple[tuple[str, ...], bool]:

@@ -139,6 +139,9 @@ EXPLANATIONS: dict[str, str] = {
     "and `unhealthy` has no effect if the health check is disabled.",
     "W233": "The service refers to several members of a quorum, and a required call was inferred "
     "for each of them. Most clients need only one member.",
+    "W234": "A part of a proxy's configuration wasn't read or understood, so it may hide a route "
+    "or a guard. A run is undecided if a service that it may lead to is down, until the proxy has "
+    "`calls`.",
     "W240": "Nothing names the network on which Traefik reaches this service. At each poll, "
     "Traefik takes each task's address on a random network, including `ingress`, and requests to "
     "an address that it can't reach time out.",
@@ -147,9 +150,9 @@ EXPLANATIONS: dict[str, str] = {
     "W242": "Traefik needs a manager's Docker API to list services. On a worker's socket, without "
     "a socket, with an endpoint that doesn't exist, or in a version that is too old for the "
     "engine, it has no routes.",
-    "W243": "Traefik creates no route from these labels. Its Swarm provider reads only the labels "
-    "under `deploy`, and needs a label with the service's port. Its container provider sees only "
-    "one node.",
+    "W243": "The proxy creates no route from these labels. Traefik's Swarm provider reads only the "
+    "labels under `deploy`, and needs one with the service's port. Labels of containers count on "
+    "only one node. Caddy needs its plugin, a socket, and the full name of the network.",
     "W250": "Two servers can use one data directory at the same time: during a start-first "
     "update, as replicas, or as two services. This damages the data, or the second server exits.",
     "W251": "The service has a volume, but not where its program stores data, so each new task "

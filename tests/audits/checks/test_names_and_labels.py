@@ -48,7 +48,8 @@ def check_hosts(folder, old, new):
     [
         ("db", {"pg": DB}, (1, 0)),
         ("db", {}, (1, 0)),
-        ("bd", {"db": DB}, (0, 1)),
+        ("bd", {"db": DB}, (1, 0)),
+        ("bd", {}, (0, 1)),
         ("pg", {"pg": DB}, (0, 0)),
         ("db", {"pg": DB | {"networks": {"default": {"aliases": ["db"]}}}}, (0, 0)),
     ],

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from simswarm.audits.checks.shutdown import list_shutdown_probes
-from simswarm.audits.services.queue_workers import is_queue_worker
+from simswarm.scenario.programs.queue_workers import is_queue_worker
 from simswarm.swarm.model.specs import ContainerSpec
 from tests.audits.probed import TWO_NODES, run_experiments, set_up, with_baseline
 

@@ -85,7 +85,9 @@ def test_a_pass_shows_limitations_in_the_table_and_states_its_scope(report):
     assert re.search(r"^db +until it returns +\d+ s +\d s +until you roll back$", text, re.M)
     assert "[single-node]" not in text
     assert "no safe fix; -v says why: db (broken release), db (node fails)" in text
-    assert text.endswith(f"\nPASS  0 errors, 0 warnings. {CONTRACT}")
+    verdict = text.partition("\nPASS  ")[2].splitlines()
+    assert verdict[0] == f"0 errors, 0 warnings. {CONTRACT}"
+    assert verdict[1].strip().startswith("a guess: queue needs db, which nothing calls")
 
 
 def test_only_the_verbose_report_has_every_finding_and_assumption(report):

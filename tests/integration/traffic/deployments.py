@@ -2,8 +2,11 @@
 
 import simswarm
 from simswarm.scenario.loading.write import format_scenario_data
+from tests.integration.traffic.traefik import SOCKET
 
 APP = {"image": "app:1"}
+SHOP = APP | {"ports": ["80:80"]}
+DB = {"image": "postgres:17"}
 HIDDEN = {"image": "acme/nginx:1", "ports": ["80:80"]}
 CONFIGS = {
     "nginx": ("nginx:1.27", "/etc/nginx/conf.d/default.conf"),
@@ -63,3 +66,21 @@ def run(folder, services, targets, *, stopped=(), **keys):
 
 def list_verdicts(result):
     return [expectation.verdict for expectation in result.expectations]
+
+
+def calling(host, **keys):
+    return APP | {"environment": {"DB_HOST": host}, **keys}
+
+
+def build_traefik(middleware):
+    flags = ["--providers.swarm.exposedByDefault=false", "--providers.file.filename=/sso.yml"]
+    labels = {
+        "traefik.enable": "true",
+        "traefik.http.routers.wiki.rule": "Host(`wiki`)",
+        "traefik.http.routers.wiki.middlewares": middleware,
+        "traefik.http.middlewares.zip.compress": "true",
+        "traefik.http.middlewares.both.chain.middlewares": "zip,sso@file",
+        "traefik.http.services.wiki.loadbalancer.server.port": "80",
+    }
+    edge = {"image": "traefik:v3.7", "command": flags, "ports": ["80:80"], "volumes": SOCKET}
+    return {"edge": edge, "wiki": APP | {"deploy": {"labels": labels}}}

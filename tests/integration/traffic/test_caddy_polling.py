@@ -12,45 +12,15 @@ from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.redaction import redact
 from simswarm.scenario.secret_key import SecretKey
 from simswarm.swarm.base.time import SECOND
+from tests.integration.traffic.caddy import EXIT, IMAGE, RATE, UPSTREAMS, build, on, web
 from tests.integration.traffic.traefik import SOCKET, load
 from tests.searches import sample
 
-IMAGE = "lucaslorentz/caddy-docker-proxy:2.10"
-UPSTREAMS = {"caddy": "shop.example", "caddy.reverse_proxy": "{{upstreams 80}}"}
 BY_NAME = UPSTREAMS | {"caddy.reverse_proxy": "web:80"}
 INTERVAL = "CADDY_DOCKER_POLLING_INTERVAL"
 TASKS = "CADDY_DOCKER_PROXY_SERVICE_TASKS"
-EXIT = {"at": "2s", "container": {"target": "web.1", "exit": 1}}
-RATE = 4
 THREE_MANAGERS = {"managers": 3, "workers": 1}
 LOST_QUORUM = [{"at": "2s", "crash": ["m2", "m3"]}]
-
-
-def on(node: str, **deploy: Any) -> dict[str, Any]:
-    return {"deploy": {"placement": {"constraints": [f"node.hostname == {node}"]}, **deploy}}
-
-
-def web(node: str, labels: dict[str, str] = UPSTREAMS, replicas: int = 2) -> dict[str, Any]:
-    return {"image": "web:1", **on(node, labels=labels, replicas=replicas)}
-
-
-def build(
-    backend: dict[str, Any], proxy: dict[str, Any] | None = None, **keys: Any
-) -> dict[str, Any]:
-    """Return a scenario with Caddy on m1, in which a task of `web` exits after 2 s."""
-    caddy = {"image": IMAGE, "ports": ["80:80"], "volumes": SOCKET, **on("m1"), **(proxy or {})}
-    return {
-        "simswarm": 1,
-        "begin": "converged",
-        "cluster": {"managers": 1, "workers": 1},
-        "stack": {"services": {"caddy": caddy, "web": backend, **keys.pop("services", {})}},
-        "images": {"web:1": {"listen": "0s"}},
-        "traffic": [{"name": "users", "to": "web", "through": "caddy", "rate": f"{RATE}/s"}],
-        "events": [EXIT],
-        "until": "40s",
-        "expect": [{"availability": {"flow": "users", "failed_requests": 0}}],
-        **keys,
-    }
 
 
 def count_failures(data: dict[str, Any], seed: int = 1) -> int:

@@ -198,7 +198,10 @@ def test_an_exempt_callee_does_not_hide_another_callee_that_is_down():
     events = [restart("db", "1s"), {"at": "10s", "scale": {"api": 0, "cache": 0}}]
     scenario = build([*events, {"at": "25s", "scale": {"api": 1, "cache": 1}}], DOWNTIME)
     scenario["stack"]["services"] |= {"api": {"image": "api:1"}, "cache": {"image": "cache:1"}}
-    scenario["applications"] = {"web": {"calls": ["api"]}, "api": {"needs": {"db": "exit"}}}
+    scenario["applications"] = {
+        "web": {"calls": ["api"]},
+        "api": {"needs": {"db": "exit"}, "calls": []},
+    }
     assert evaluate(scenario)[0] == "pass"
     scenario["applications"]["api"]["calls"] = ["cache"]
     verdict, message = evaluate(scenario)

@@ -57,15 +57,19 @@ def test_the_result_lists_the_assumptions_that_the_scenario_does_not_state(updat
         "applications.web.capacity=null (no limit)",
         "traffic.0.balancer={check: 2s, failures: 3}",
         "traffic.phones.balancer={check: 2s, failures: 3}",
+        "model.image_health_check=none (the image of web has no HEALTHCHECK or, with `healthy`, "
+        "one without an interval or retries; for Docker's default, add "
+        "healthcheck: {interval: 30s})",
         "cluster.engine=29 (to see yours: docker version -f '{{.Server.Version}}')",
     ]
 
 
 def test_setting_each_key_to_its_assumption_gives_the_same_run_without_that_assumption(update):
-    settings = dict(parse_setting(text.partition(" (")[0]) for text in assumed(update))
+    texts = (text for text in assumed(update) if not text.startswith("model."))
+    settings = dict(parse_setting(text.partition(" (")[0]) for text in texts)
     stated = simswarm.run(UPDATE, set=settings)
     assert stated.digest == update.digest
-    assert keys(assumed(stated)) == {"applications.web.capacity"}
+    assert keys(assumed(stated)) == {"applications.web.capacity", "model.image_health_check"}
 
 
 def test_a_locked_scenario_has_the_same_assumptions(update):
@@ -79,7 +83,9 @@ def test_sigterm_bears_on_a_verdict_only_if_a_container_was_stopped():
 
 def test_a_key_names_the_entry_that_describes_the_image():
     run = simswarm.run(PLAIN + 'images: {"web:latest": {listen: 1s, pull: 1s, start: 1s}}')
-    assert [text for text in assumed(run) if "web" in text] == ['images["web:latest"].sigterm=drop']
+    assert [text for text in assumed(run) if '"web' in text] == [
+        'images["web:latest"].sigterm=drop'
+    ]
 
 
 @pytest.mark.parametrize(
@@ -87,8 +93,11 @@ def test_a_key_names_the_entry_that_describes_the_image():
     [
         ("raft: {leader_changes: 0}", set()),
         ("always: raft.term < 9", set()),
-        ("eventually: services.web.running == 1", {"pull", "start"}),
-        ("availability: {service: web, max_downtime: 9s}", {"pull", "start", "listen"}),
+        ("eventually: services.web.running == 1", {"pull", "start", "image_health_check"}),
+        (
+            "availability: {service: web, max_downtime: 9s}",
+            {"pull", "start", "listen", "image_health_check"},
+        ),
     ],
 )
 def test_only_assumptions_that_can_bear_on_the_expectations_are_shown(expectation, fields):
@@ -165,11 +174,11 @@ def test_a_quiet_pass_and_a_sweep_name_their_assumptions(tmp_path, monkeypatch, 
     (tmp_path / "plain.yaml").write_text(PLAIN + CONVERGES)
     line = 'assumed images["db:1"].pull=2s, .start=500ms; also for web\n'
     assert command(["run", "plain.yaml", "-q"]) == 0
-    assert "assumed: start-up times;" in capsys.readouterr().out
+    assert "assumed: start-up times, no health check in the images;" in capsys.readouterr().out
     assert command(["run", "plain.yaml", "-v"]) == 0
     assert line in capsys.readouterr().out
     assert command(["sweep", "plain.yaml", "--seeds", "1..2"]) == 0
-    assert "assumed: start-up times;" in capsys.readouterr().out
+    assert "assumed: start-up times, no health check in the images;" in capsys.readouterr().out
     assert command(["sweep", "plain.yaml", "--seeds", "1..2", "-v"]) == 0  # resumed
     assert line in capsys.readouterr().out
     assert command(["sweep", "plain.yaml", "--seeds", "1..2", "--format", "json"]) == 0  # resumed

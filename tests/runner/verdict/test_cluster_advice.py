@@ -109,4 +109,5 @@ expect: [data_kept: {service: db}]
 def test_no_other_setting_of_the_cluster_is_advised():
     sources = (ROOT / "simswarm" / "runner" / "verdict" / "hints").glob("*.py")
     text = "".join(path.read_text(encoding="utf-8") for path in sources)
-    assert set(re.findall(r"`cluster\.([\w.]+)", text)) == {"dispatcher_heartbeat"}
+    plugins = {"log_drivers", "volume_plugins"}  # These only state what is installed.
+    assert set(re.findall(r"`cluster\.([\w.]+)", text)) == {"dispatcher_heartbeat", *plugins}

@@ -166,15 +166,32 @@ def test_an_expectation_can_count_from_an_event_that_may_fail(action):
 @pytest.mark.parametrize(
     ("event", "window", "unmet"),
     [
-        (TYPO, "1s..5s", []),
+        (TYPO, "1s..5s", ["event 'up'"]),
+        (TYPO.replace("}", ", may_fail: true}"), "1s..5s", []),
         ("{at: 1s, crash: followers}", "1s..5s", ["event 1 (crash)"]),
         ("{after: nemesis, note: over}", "7s..9s", ["event 1 (note)", "nemesis"]),
     ],
 )
-def test_a_nemesis_allows_only_commands_to_fail(event, window, unmet):
+def test_a_nemesis_allows_no_event_of_the_scenario_to_fail(event, window, unmet):
     nemesis = f"nemesis: {{between: {window}, every: 1s, for: 1s}}"
     run = simswarm.run(write_scenario(event) + nemesis)
     assert [premise.name for premise in run.unmet_premises] == unmet
+
+
+@pytest.mark.parametrize(
+    ("events", "is_excused"),
+    [
+        # The deploy creates its network before Docker refuses the service.
+        ("{at: 1s, deploy: {b: {services: {b: {image: 'b:1', ports: ['80:80']}}}}}", False),
+        ("{at: 1s, pause: m1}, {at: 2s, scale: {web: 2}}", True),
+    ],
+    ids=["refused after some output", "no response"],
+)
+def test_a_nemesis_excuses_only_a_command_whose_outcome_is_unknown(events, is_excused):
+    nemesis = "nemesis: {between: 3s..5s, every: 1s, for: 1s, pick: [partition]}"
+    run = simswarm.run(write_scenario(events) + nemesis)
+    assert run.failed_events
+    assert ("command" not in [premise.cause for premise in run.unmet_premises]) == is_excused
 
 
 def test_gossip_that_never_settles_is_reported(monkeypatch):

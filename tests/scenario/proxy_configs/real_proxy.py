@@ -15,7 +15,7 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 COMMANDS = {
@@ -30,6 +30,7 @@ SYSTEM_FILES = {
 NGINX_OUTPUT = ("/var/log/nginx", "/var/lib/nginx")
 UNSHARE = ["unshare", "--net", "--mount"]
 PORTS = (80, 8080, 9000)
+DOCKER_TTL = 600
 
 
 def find_obstacle(program):
@@ -49,11 +50,25 @@ def observe(folder, program, hosts, late_hosts=()):
     Only `hosts` resolve when it starts, and `late_hosts` too once it listens. The result has its
     `log`, and under `reached` the hosts that each path led to, or None if the proxy exited.
     """
-    command = [*UNSHARE, sys.executable, "-I", "-S", __file__, program]
-    names = json.dumps([hosts, late_hosts])
-    done = subprocess.run([*command, names], cwd=folder, capture_output=True, text=True, timeout=90)
+    reached, log = run_isolated(folder, "find_routes", program, hosts, late_hosts)
+    return {"reached": reached, "log": log}
+
+
+def count_failures(folder, program, hosts, *, stopped=(), moved=(), wait=0):
+    """Return how many of six requests fail, `wait` seconds after a change to some hosts.
+
+    The `stopped` hosts refuse connections, and the `moved` ones get another address.
+    """
+    failures, log = run_isolated(folder, "follow_change", program, hosts, stopped, moved, wait)
+    assert failures is not None, log
+    return failures
+
+
+def run_isolated(folder, *arguments):
+    command = [*UNSHARE, sys.executable, "-I", "-S", __file__, json.dumps(arguments)]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=90)
     assert done.returncode == 0, done.stderr
-    return {"reached": json.loads(done.stdout), "log": done.stderr}
+    return json.loads(done.stdout), done.stderr
 
 
 class Resolver(socketserver.BaseRequestHandler):
@@ -66,7 +81,8 @@ class Resolver(socketserver.BaseRequestHandler):
         address = self.server.addresses.get(".".join(labels))
         answer = b""
         if address and query[end + 1 : end + 3] == b"\0\1":  # type A
-            answer = bytes.fromhex("c00c 0001 0001 00000001 0004") + socket.inet_aton(address)
+            record = f"c00c 0001 0001 {self.server.ttl:08x} 0004"
+            answer = bytes.fromhex(record) + socket.inet_aton(address)
         flags = "8180" if address else "8183"  # NXDOMAIN
         header = query[:2] + bytes.fromhex(f"{flags} 0001 {bool(answer):04x} 0000 0000")
         connection.sendto(header + query[12 : end + 5] + answer, self.client_address)
@@ -83,6 +99,7 @@ class Backend(socketserver.BaseRequestHandler):
 def serve(server, **attributes):
     vars(server).update(attributes)
     threading.Thread(target=server.serve_forever, daemon=True).start()
+    return server
 
 
 def isolate(program):
@@ -120,27 +137,66 @@ def send_requests(path, reached):
     return sorted(reached)
 
 
-def main(program, hosts, late_hosts):
-    isolate(program)
-    addresses = {host: f"127.0.1.{n}" for n, host in enumerate([*hosts, *late_hosts], 1)}
-    known = {host: addresses[host] for host in hosts}
-    reached = set()
-    serve(socketserver.UDPServer(("127.0.0.11", 53), Resolver), addresses=known)
-    for host, address in addresses.items():
-        for port in PORTS:
-            serve(socketserver.TCPServer((address, port), Backend), host=host, reached=reached)
+@contextmanager
+def run_proxy(program):
+    """Run the proxy; yield False if it exits before it listens."""
     environment = {"PATH": os.environ["PATH"], "HOME": str(Path.cwd())}
     signal.signal(signal.SIGALRM, lambda *_: sys.exit("timed out"))
     signal.alarm(60)
     with subprocess.Popen(COMMANDS[program], stdout=sys.stderr, env=environment) as process:
         try:
-            if not wait_until_listening(process):
-                return None
-            known.update(addresses)
-            return {path: send_requests(path, reached) for path in ("/a", "/b")}
+            yield wait_until_listening(process)
         finally:
             process.kill()
 
 
+def find_routes(program, hosts, late_hosts):
+    isolate(program)
+    addresses = {host: f"127.0.1.{n}" for n, host in enumerate([*hosts, *late_hosts], 1)}
+    known = {host: addresses[host] for host in hosts}
+    reached = set()
+    serve(socketserver.UDPServer(("127.0.0.11", 53), Resolver), addresses=known, ttl=1)
+    for host, address in addresses.items():
+        for port in PORTS:
+            serve(socketserver.TCPServer((address, port), Backend), host=host, reached=reached)
+    with run_proxy(program) as is_listening:
+        if not is_listening:
+            return None
+        known.update(addresses)
+        return {path: send_requests(path, reached) for path in ("/a", "/b")}
+
+
+def request_status():
+    with closing(http.client.HTTPConnection("127.0.0.1", timeout=20)) as connection:
+        connection.request("GET", "/")
+        return connection.getresponse().status
+
+
+def follow_change(program, hosts, stopped, moved, wait):
+    isolate(program)
+    known, backends = {}, {}
+
+    def start(host, address):
+        known[host] = address
+        server = socketserver.TCPServer((address, 80), Backend)
+        backends[host] = serve(server, host=host, reached=set())
+
+    serve(socketserver.UDPServer(("127.0.0.11", 53), Resolver), addresses=known, ttl=DOCKER_TTL)
+    for number, host in enumerate(hosts, 1):
+        start(host, f"127.0.1.{number}")
+    with run_proxy(program) as is_listening:
+        if not is_listening:
+            return None
+        request_status()
+        for number, host in enumerate([*stopped, *moved], 1):
+            backends[host].shutdown()
+            backends[host].server_close()
+            if host in moved:
+                start(host, f"127.0.2.{number}")
+        time.sleep(wait)
+        return sum(request_status() != 204 for _ in range(6))
+
+
 if __name__ == "__main__":
-    json.dump(main(sys.argv[1], *json.loads(sys.argv[2])), sys.stdout)
+    function, *arguments = json.loads(sys.argv[1])
+    json.dump(globals()[function](*arguments), sys.stdout)

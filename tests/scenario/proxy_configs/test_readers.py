@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from simswarm.scenario.proxy_configs import caddy, haproxy, nginx
 from simswarm.scenario.proxy_configs.includes import ConfigFile
-from simswarm.scenario.proxy_configs.pools import parse_host
+from simswarm.scenario.proxy_configs.pools import Pool, parse_host
 from simswarm.scenario.secrets_configs import MAX_BYTES
 from tests.integration.traffic.deployments import format_config
 from tests.scenario.proxy_configs.examples import (
@@ -168,7 +168,8 @@ def configurations(draw):
 @given(configurations())
 def test_layout_and_comments_do_not_matter(configuration):
     program, hosts, text = configuration
-    pools = READERS[program].find_pools([ConfigFile("main", text)])
+    found = READERS[program].find_pools([ConfigFile("main", text)])
+    pools = [pool for pool in found if isinstance(pool, Pool)]
     assert {parse_host(address) for pool in pools for address in pool.addresses} == set(hosts)
 
 

@@ -26,7 +26,8 @@ GUARDED = {
 }
 NEEDED_TO_START = {
     "nginx": "upstream old { server login; }"
-    "server { set $to tasks.api; location / { proxy_pass http://$to; } }",
+    "server { resolver 127.0.0.11 valid=5s;"
+    "set $to tasks.api; location / { proxy_pass http://$to; } }",
     "haproxy": "backend a\n default-server init-addr libc resolvers docker\n"
     " server one tasks.api:80\n"
     "backend b\n server one login:80 resolvers docker init-addr last,libc\n",

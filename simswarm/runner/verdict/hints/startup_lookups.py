@@ -1,4 +1,4 @@
-"""Advises on a proxy that looks its upstreams up only when it starts."""
+"""Advises on a proxy that looks its upstreams up only when it starts, or too rarely."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ from collections.abc import Iterator
 
 from simswarm.runner.verdict.hints.failure import Failure
 from simswarm.runner.verdict.hints.wording import list_briefly
-from simswarm.scenario.programs.call_plans import list_kept_task_hosts
+from simswarm.scenario.programs.call_plans import KeptHost, list_kept_task_hosts
 from simswarm.scenario.programs.services import KnownService
-from simswarm.scenario.programs.startup_lookups import describe_later_lookups
+from simswarm.scenario.programs.startup_lookups import VIRTUAL_IP_ADVICE, describe_later_lookups
+from simswarm.swarm.base.time import SECOND
 from simswarm.swarm.base.trace.traffic import DependencyFailed
 from simswarm.worlds.sim.traffic.requests import UNKNOWN_HOST
 
@@ -18,14 +19,23 @@ def advise_on_startup_lookups(failure: Failure) -> Iterator[str]:
     inferred = failure.run.simulation.inferred
     for proxy in inferred.services:
         resolve = inferred.get_application(proxy.name).resolve
+        is_once = resolve is not None and resolve.every == "once"
         remedy = describe_later_lookups(proxy)
-        if resolve is None or resolve.every != "once" or remedy is None:
+        if remedy is None:
             continue
-        if hosts := _list_missing_hosts(proxy, failure):
+        if is_once and (hosts := _list_missing_hosts(proxy, failure)):
             yield f"{proxy.name} can't start while {list_briefly(hosts)} has no task to resolve to."
-        elif hosts := _list_stale_hosts(proxy, failure):
-            yield f"{proxy.name} keeps the addresses that {list_briefly(hosts)} had at its start."
+        elif kept := _list_stale_hosts(proxy, failure):
+            names = list_briefly(host.name for host in kept)
+            if (time := kept[0].cache_time) is None:
+                yield f"{proxy.name} keeps the addresses that {names} had at its start."
+            else:
+                yield f"{proxy.name} keeps the addresses of {names} for {time // SECOND} s."
+            remedy = describe_later_lookups(proxy, follows_tasks=True)
         else:
+            continue
+        if remedy is None:
+            yield f"Instead, {VIRTUAL_IP_ADVICE}."
             continue
         yield f"To look names up while it runs, {remedy}."
         if proxy.name in failure.run.scenario.applications:
@@ -48,7 +58,7 @@ def _list_missing_hosts(proxy: KnownService, failure: Failure) -> list[str]:
     return list(dict.fromkeys(hosts))
 
 
-def _list_stale_hosts(proxy: KnownService, failure: Failure) -> list[str]:
+def _list_stale_hosts(proxy: KnownService, failure: Failure) -> list[KeptHost]:
     """Return the names whose kept addresses have failed requests that a task could have served."""
     inferred = failure.run.simulation.inferred
     callees = {

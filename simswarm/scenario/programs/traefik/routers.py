@@ -11,9 +11,16 @@ from simswarm.scenario.programs.traefik.backends import (
     classify_backend,
     find_missing_port,
 )
-from simswarm.scenario.programs.traefik.definitions import Definitions, parse_definitions
+from simswarm.scenario.programs.traefik.definitions import (
+    Definitions,
+    Key,
+    Settings,
+    has_unknown_part,
+    parse_definitions,
+)
 from simswarm.scenario.programs.traefik.settings import Provider
 from simswarm.scenario.programs.traefik.table import RouterTable, Source
+from simswarm.scenario.proxy_configs.pools import parse_host
 from simswarm.swarm.model.specs import ServiceSpec
 
 _IDLE = Ignored("it has no running task")
@@ -69,19 +76,43 @@ def list_auth_addresses(
     The labels of `everyone` may define these middlewares. `entry_point_middlewares` is that of
     the proxy's `Provider`.
     """
+    addresses = (
+        settings["forwardauth.address"]
+        for _, settings in _list_passed_middlewares(spec, everyone, entry_point_middlewares)
+        if "forwardauth.address" in settings
+    )
+    return list(dict.fromkeys(addresses))
+
+
+def list_unread_middlewares(
+    spec: ServiceSpec,
+    everyone: Sequence[ServiceSpec],
+    entry_point_middlewares: tuple[tuple[str, str], ...] = (),
+) -> list[str]:
+    """Return the middlewares on a service's route that may ask a guard which no label shows.
+
+    The arguments are those of `list_auth_addresses`.
+    """
+    names = []
+    for key, settings in _list_passed_middlewares(spec, everyone, entry_point_middlewares):
+        is_foreign = "@" in key.name and not key.name.endswith("@internal")
+        address = settings.get("forwardauth.address")
+        if is_foreign or (address is not None and has_unknown_part(parse_host(address))):
+            names.append(key.name)
+    return names
+
+
+def _list_passed_middlewares(
+    spec: ServiceSpec,
+    everyone: Sequence[ServiceSpec],
+    entry_point_middlewares: tuple[tuple[str, str], ...],
+) -> list[tuple[Key, Settings]]:
     own = read_definitions(spec)
     has_middlewares = any("middlewares" in settings for settings in own.settings.values())
     if not (has_middlewares or entry_point_middlewares):
         return []
     table = join_labels(Provider(entry_point_middlewares=entry_point_middlewares), everyone)
-    groups = (table.list_entry_point_middlewares(own), *table.list_serving_routers(own))
-    addresses = (
-        middleware["forwardauth.address"]
-        for middlewares in groups
-        for middleware in middlewares
-        if "forwardauth.address" in middleware
-    )
-    return list(dict.fromkeys(addresses))
+    return table.list_passed_middlewares(own)
 
 
 def list_contributors(spec: ServiceSpec, everyone: Iterable[ServiceSpec]) -> list[str]:

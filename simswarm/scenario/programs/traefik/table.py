@@ -98,19 +98,22 @@ class RouterTable:
             if router.key.protocol == "http" and not self._is_redirect(router)
         ]
 
-    def list_entry_point_middlewares(self, service: Definitions) -> list[Settings]:
-        """Return the middlewares that entry points add to the routers that serve a service."""
+    def list_passed_middlewares(self, service: Definitions) -> list[tuple[Key, Settings]]:
+        """Return the middlewares that a service's requests pass, those of entry points first."""
         default = Router(Key("http", Kind.ROUTER, service.service), service)
+        routers = [
+            router
+            for router in _list_own_routers(service) or [default]
+            if router.key.protocol == "http" and not self._is_redirect(router)
+        ]
         found = []
-        for router in _list_own_routers(service) or [default]:
-            if router.key.protocol != "http" or self._is_redirect(router):
-                continue
+        for router in routers:
             wanted = split_names(router.settings.get("entrypoints", ""))
             for entry_point, names in self.provider.entry_point_middlewares:
                 if entry_point in wanted or not wanted:
-                    keys = self._expand_chains(names, router)
-                    found += [self._find_settings(key, router) for key in keys]
-        return found
+                    found += [(key, router) for key in self._expand_chains(names, router)]
+        found += [(key, router) for router in routers for key in self._list_middlewares(router)]
+        return [(key, self._find_settings(key, router)) for key, router in found]
 
     def list_contributors(self, service: Definitions) -> list[str]:
         """Return the services that define a name on which the route to a service depends."""

@@ -47,6 +47,8 @@ class Caller:
         self._application = role.application
         self._cached_targets: dict[str, list[_CallTarget]] = {}
         """Cached targets for each name, from startup or from the last poll."""
+        self._responses: dict[str, tuple[list[_CallTarget], float]] = {}
+        """The targets of each name with a `cache_time`, and the time at which they expire."""
         self._round_robin_counters: Counter[str] = Counter()
         self._failed_at: dict[str, float] = {}
         self._idle: defaultdict[_CallTarget, list[_Connection]] = defaultdict(list)
@@ -91,7 +93,7 @@ class Caller:
                 end = deadline if call.timeout is None else now + call.timeout
                 untried = len(names) - index
                 connect_by = now + (deadline - now) / untried if untried > 1 else end
-                if target := self._choose_target(call, name):
+                if target := await self._choose_target(call, name):
                     failure = await self._send_request(target, call, connect_by, end, port)
                     service = self._get_callee(target.name).service
                     if failure is None:
@@ -99,18 +101,34 @@ class Caller:
                     cause = failure._replace(upstream=service)
                 else:
                     detail = f"{self._service} knows no task of {name}"
+                    if call.lookup_error:
+                        detail = f"{self._service} can't look up {name}: {call.lookup_error}"
                     cause = self._build_failure_cause(name, SERVER_ERROR)._replace(detail=detail)
                 self._failed_at[name] = time.monotonic()
         return cause
 
-    def _choose_target(self, call: Call, name: str) -> _CallTarget | None:
+    async def _choose_target(self, call: Call, name: str) -> _CallTarget | None:
+        if call.lookup_error:
+            return None
         choices = self._cached_targets.get(name, [])
-        if call.uses_dns or self._application.resolve == "always":
+        if call.cache_time:
+            choices = await self._look_up_with_cache(name, call.cache_time)
+        elif call.uses_dns or self._application.resolve == "always":
             choices = [
                 _CallTarget(service) for service in self.swarm_view.selected.get(name, (name,))
             ]
         self._round_robin_counters[name] += 1
         return choices[self._round_robin_counters[name] % len(choices)] if choices else None
+
+    async def _look_up_with_cache(self, name: str, cache_time: float) -> list[_CallTarget]:
+        targets, expiry = self._responses.get(name, ([], 0.0))
+        if time.monotonic() >= expiry:
+            try:
+                targets = [_CallTarget(name, address) for address in await _resolve_name(name)]
+            except OSError:
+                return [_CallTarget(name)]  # The request repeats the lookup, and reports its error.
+            self._responses[name] = targets, time.monotonic() + cache_time
+        return targets
 
     def _get_callee(self, name: str) -> Callee:
         return self._application.callees.get(name) or Callee(name)

@@ -26,6 +26,8 @@ class Call(NamedTuple):
     is_kept: bool = False
     is_optional: bool = False
     uses_dns: bool = False
+    cache_time: float = 0.0
+    lookup_error: str = ""
 
 
 class Callee(NamedTuple):
