@@ -43,11 +43,7 @@ def find_services_without_clients(
 def find_real_services(inferred: InferenceResult, real_images: Iterable[str]) -> list[str]:
     """Return the services of which every version runs a real image."""
     real = set(map(shorten_image_name, real_images))
-    return [
-        service.name
-        for service in inferred.services
-        if all(shorten_image_name(spec.task.container.image) in real for spec in service.versions)
-    ]
+    return [service.name for service in inferred.services if service.runs_only(real)]
 
 
 class RealTimeStartup(Startup):

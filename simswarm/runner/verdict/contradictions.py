@@ -58,10 +58,7 @@ def find_doubtful_assumptions(
         yield UnmetPremise("x-inference-limit", "assumption", hidden)
     for name in inferred.applications if scenario.traffic else ():
         poller = inferred.find_poller(name) if name in inferred.services.by_name else None
-        if poller is None or all(
-            shorten_image_name(spec.task.container.image) in real_images
-            for spec in poller.service.versions
-        ):
+        if poller is None or poller.service.runs_only(real_images):
             continue
         doubt = describe_unknown_endpoint(poller, inferred.services, scenario)
         doubt = doubt or _describe_missing_port(poller, inferred, reached)

@@ -1,7 +1,7 @@
 """Finds the calls that real requests probably make, but that the scenario doesn't show.
 
 Without such a call, a request succeeds although the service behind it is down, so availability
-can't pass.
+can't pass. The real programs of a live run make their own calls, so they are exempt.
 """
 
 from __future__ import annotations
@@ -12,7 +12,6 @@ from simswarm.runner.expectations.request_subjects import find_request_subjects,
 from simswarm.runner.verdict.facts import RunFacts
 from simswarm.runner.verdict.premises import UnmetPremise
 from simswarm.scenario.model.applications import Application
-from simswarm.scenario.model.images import shorten_image_name
 from simswarm.scenario.programs.dead_ends import find_dead_ends
 from simswarm.scenario.programs.inference import format_call
 from simswarm.scenario.programs.nginx_lookups import RESOLVER_SETTING, list_doubtful_lookups
@@ -35,7 +34,7 @@ def find_unknown_routes(run: RunFacts) -> Iterator[UnmetPremise]:
     inferred = run.simulation.inferred
     for name, backends in find_dead_ends(run.scenario, inferred).items():
         proxy = inferred.services.by_name[name]
-        if _runs_own_program(proxy, run):
+        if proxy.runs_only(run.real_images):
             continue
         gaps = list_gaps(proxy, inferred.services)
         cause = f" ({gaps[0].description})" if gaps and gaps[0].subject else ""
@@ -59,7 +58,7 @@ def find_unknown_callees(run: RunFacts) -> Iterator[UnmetPremise]:
     for service in _list_evaluated_services(run):
         addresses = list_empty_addresses(service, services, scenario)
         # The flows through a proxy state its calls.
-        if not addresses or service.name in inferred.sites or _runs_own_program(service, run):
+        if not addresses or service.name in inferred.sites or service.runs_only(run.real_images):
             continue
         known = inferred.get_application(service.name).calls or ()
         guessed = guess_callees(service, services, scenario)
@@ -81,7 +80,7 @@ def find_unknown_resolvers(run: RunFacts) -> Iterator[UnmetPremise]:
             written.resolve and written.resolve.every != "once"
         )
         hosts = list_doubtful_lookups(proxy, inferred.services)
-        if hosts and not (is_stated or _runs_own_program(proxy, run)):
+        if hosts and not (is_stated or proxy.runs_only(run.real_images)):
             message = (
                 f"it looks up {join_names(hosts)} with a `resolver` that may be missing, or not "
                 f"only Docker's; set {RESOLVER_SETTING} beside the route, or if the lookups work, "
@@ -102,7 +101,7 @@ def find_unknown_startup_hosts(run: RunFacts) -> Iterator[UnmetPremise]:
         needed = {services.translate_host(host, proxy) for host in proxy.proxy_config.startup_hosts}
         unknown = (mention.host for mention in find_unknown_hosts(proxy, services))
         hosts = dict.fromkeys(host for host in unknown if host in needed - nodes)
-        if hosts and not _runs_own_program(proxy, run):
+        if hosts and not proxy.runs_only(run.real_images):
             message = (
                 f"it can't start without {join_names(hosts)}, but no service has that name; "
                 "correct its configuration, or if your DNS knows the name, "
@@ -121,9 +120,3 @@ def _list_evaluated_services(run: RunFacts) -> list[KnownService]:
         names += [name for flow in flows for name in inferred.list_path(flow)]
     known = inferred.services.by_name
     return [known[name] for name in dict.fromkeys(names) if name in known]
-
-
-def _runs_own_program(service: KnownService, run: RunFacts) -> bool:
-    """Return True if a live run has used a service's real images, which make their own calls."""
-    images = (spec.task.container.image for spec in service.versions)
-    return all(shorten_image_name(image) in run.real_images for image in images)
