@@ -110,5 +110,5 @@ def test_the_first_run_is_never_undecided_because_of_a_route_or_a_variable(servi
     result = simswarm.run(SCENARIO, seed=1, set={"events": [], "until": "9s", "expect": expect})
     doubts = [remark.message for remark in result.remarks if remark.effect == "undecided"]
     # No guess can make up for a name without which the real proxy exits.
-    assert all("it can't start without absent," in doubt for doubt in doubts)
+    assert all(" can't start without absent," in doubt for doubt in doubts)
     assert doubts or result.verdict in ("pass", "fail")

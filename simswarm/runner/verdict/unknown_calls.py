@@ -26,6 +26,9 @@ from simswarm.scenario.programs.unknown_callees import (
 )
 from simswarm.swarm.base.words import join_names
 
+STARTUP_PREMISE = "proxy configuration"
+"""The name of the premise that a proxy can resolve the names that it needs to start."""
+
 
 def find_unknown_routes(run: RunFacts) -> Iterator[UnmetPremise]:
     """Yield an `UnmetPremise` for each proxy at which requests end only for lack of its routes."""
@@ -90,24 +93,25 @@ def find_unknown_resolvers(run: RunFacts) -> Iterator[UnmetPremise]:
 
 
 def find_unknown_startup_hosts(run: RunFacts) -> Iterator[UnmetPremise]:
-    """Yield an `UnmetPremise` for each proxy on a route that needs an unknown name to start."""
-    inferred = run.simulation.inferred
-    services = inferred.services
+    """Yield an `UnmetPremise` for each proxy on a route that needs an unknown name to start.
+
+    Written `calls` don't decide it: the proxy exits whatever it would call.
+    """
+    services = run.simulation.inferred.services
     nodes = {node.name.lower() for node in run.scenario.cluster.machines}
     for proxy in _list_evaluated_services(run):
-        is_stated = run.scenario.applications.get(proxy.name, Application()).calls is not None
-        if proxy.proxy_config is None or proxy.may_reach_other_stacks or is_stated:
+        if proxy.proxy_config is None or proxy.may_reach_other_stacks:
             continue
         needed = {services.translate_host(host, proxy) for host in proxy.proxy_config.startup_hosts}
         unknown = (mention.host for mention in find_unknown_hosts(proxy, services))
-        hosts = dict.fromkeys(host for host in unknown if host in needed - nodes)
+        hosts = list(dict.fromkeys(host for host in unknown if host in needed - nodes))
         if hosts and not proxy.runs_only(run.real_images):
             message = (
-                f"it can't start without {join_names(hosts)}, but no service has that name; "
-                "correct its configuration, or if your DNS knows the name, "
-                f"write {format_known_calls(inferred, [proxy])}"
+                f"{proxy.name} can't start without {join_names(hosts)}, but no service has that "
+                "name; correct it, or for a host outside the swarm, write its domain too, or give "
+                f'{proxy.name} extra_hosts: ["{hosts[0]}:ADDRESS"]'
             )
-            yield UnmetPremise(f"service '{proxy.name}'", "assumption", message)
+            yield UnmetPremise(STARTUP_PREMISE, "assumption", message)
 
 
 def _list_evaluated_services(run: RunFacts) -> list[KnownService]:

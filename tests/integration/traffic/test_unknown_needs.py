@@ -118,12 +118,17 @@ def test_the_printed_line_decides_the_run(tmp_path):
         ("caddy", "wikki", {}, "pass"),
         ("nginx", "wiki.example.com", {}, "pass"),
         ("nginx", "m1", {}, "pass"),
-        ("nginx", "nas", {"applications": {"edge": {"calls": ["wiki"]}}}, "pass"),
+        ("nginx", "nas", {"applications": {"edge": {"calls": ["wiki"]}}}, "undecided"),
     ],
 )
 def test_a_proxy_may_not_start_without_an_unknown_name(tmp_path, program, host, keys, verdict):
     services = {"edge": build_proxy(tmp_path, ["wiki", host], program), "wiki": APP}
     assert run(tmp_path, services, ["wiki"], **ONE_NODE, **keys).verdict == verdict
+
+
+def test_an_extra_host_lets_a_proxy_start(tmp_path):
+    edge = build_proxy(tmp_path, ["wiki", "nas"]) | {"extra_hosts": ["nas:192.0.2.1"]}
+    assert run(tmp_path, {"edge": edge, "wiki": APP}, ["wiki"], **ONE_NODE).verdict == "pass"
 
 
 @pytest.mark.parametrize(
