@@ -42,7 +42,13 @@ from simswarm.cli.state import (
     state,
     warn,
 )
-from simswarm.cli.variables import ENV, ENV_FILE, build_variable_overrides, redact_variables
+from simswarm.cli.variables import (
+    ENV,
+    ENV_FILE,
+    build_variable_overrides,
+    redact_variables,
+    warn_of_unexported_variables,
+)
 from simswarm.files.userfiles import (
     OptionalOutput,
     check_outputs,
@@ -222,12 +228,12 @@ def audit(
     _warn_of_unused_env(env, audit_input, old)
     if inspect_images:
         audit_input, old = _inspect_images(audit_input), old and _inspect_images(old)
-    folder = out / f"{audit_input.name}-{_compute_stack_hash(out, files, on, env, env_file)}"
+    folder = out / _name_folder(audit_input, out, [*files, on, *(env_file or ())], env)
     overrides = plan_override_files(audit_input, fix)
     threshold = Threshold(fail_on, is_strict=strict)
     audit_options = [
         *(["--from-swarm"] if from_swarm else _format_cluster_options(options, files)),
-        *format_variable_options(env, env_file),
+        *format_variable_options(env, env_file, audit_input.scenario),
         *format_options({"--inspect-images": inspect_images}),
         *format_options({"--allow-outside-files": allow_outside_files}),
         *_format_verdict_options(against, threshold),
@@ -348,22 +354,20 @@ def _save_swarm_description(out: Path, *, with_services: bool) -> tuple[Path, di
     return folder / SCENARIO_FILE, copy.locate_single_task_services()
 
 
-def _compute_stack_hash(
-    out: Path,
-    files: Sequence[Path],
-    on: Path | None,
-    env: Sequence[str] | None,
-    env_files: Sequence[Path] | None,
+def _name_folder(
+    audit_input: AuditInput, out: Path, files: Sequence[Path | None], env: Sequence[str] | None
 ) -> str:
-    """Return a short hash that distinguishes this stack from others with the same file name."""
+    """Return a name that distinguishes this stack from others with the same file name."""
     from simswarm.runner.results.journal import compute_short_id
 
-    paths = [identify_file(file, out) for file in (*files, on, *(env_files or ())) if file]
-    return compute_short_id({"files": paths, "variables": redact_variables(env)})
+    paths = [identify_file(file, out) for file in files if file]
+    variables = redact_variables(env, audit_input.scenario)
+    return f"{audit_input.name}-{compute_short_id({'files': paths, 'variables': variables})}"
 
 
 def _check_outputs(outputs: _Outputs) -> None:
     """Reject invalid output paths before the runs start, and warn about unwritable ones."""
+    warn_of_unexported_variables(outputs.audit_options)
     from simswarm.audits.output.saving import require_replaceable
 
     folder = outputs.folder

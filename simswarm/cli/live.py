@@ -472,6 +472,7 @@ def run(
     from simswarm.cli.progress import print_in_background, show_spinner
     from simswarm.live.runner import InterruptedRun
     from simswarm.live.session import run_live
+    from simswarm.scenario.loading.load import hide_written_secrets
 
     settings = build_overrides(set, env, env_file)
     options = build_live_options(swarm, engine, on, allow_privileges=allow_privileges)._replace(
@@ -484,7 +485,8 @@ def run(
     end = None if until is None else parse_duration_option(until, "--until")
     show.print_header(scenario, scenario.seed)
     ending = [] if until is None else [f"until={until}"]  # `validate` has no --until
-    arguments = build_rerun_arguments(file, scenario, [*(set or ()), *ending], env, env_file)
+    masked = hide_written_secrets(scenario)
+    arguments = build_rerun_arguments(file, masked, [*(set or ()), *ending], env, env_file)
     arguments += format_strategy_option(scenario.cluster.strategy)
     stays_up = keep or folder.exists  # A cleanup that can't finish also leaves the folder.
     interruption = None

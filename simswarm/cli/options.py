@@ -10,7 +10,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from simswarm.cli.exits import InvalidUsage, as_usage_error
-from simswarm.cli.variables import build_variable_overrides, redact_settings, redact_variables
+from simswarm.cli.variables import (
+    build_variable_overrides,
+    redact_settings,
+    redact_variables,
+    warn_of_unexported_variables,
+)
 from simswarm.files.userfiles import check_outputs
 from simswarm.quoting import format_path
 
@@ -150,18 +155,20 @@ def build_rerun_arguments(
     env_files: Sequence[Path] | None = None,
     others: Mapping[str, object] = NO_OPTIONS,
 ) -> list[str]:
-    """Return the arguments that repeat a run, without the values of secrets."""
+    """Return the arguments that repeat a run, without the values of secrets, or warn of those."""
     settings, omitted = redact_settings(set, scenario)
-    variables = [*omitted, *redact_variables(env)]
+    variables = [*omitted, *redact_variables(env, scenario)]
     options = {"--set": settings, "--env-file": env_files, "--env": variables, **others}
-    return [format_path(file), *format_options(options)]
+    arguments = [format_path(file), *format_options(options)]
+    warn_of_unexported_variables(arguments)
+    return arguments
 
 
 def format_variable_options(
-    env: Sequence[str] | None, env_files: Sequence[Path] | None
+    env: Sequence[str] | None, env_files: Sequence[Path] | None, scenario: Scenario
 ) -> list[str]:
     """Return the words that repeat `--env` and `--env-file`, without the values of secrets."""
-    return format_options({"--env-file": env_files, "--env": redact_variables(env)})
+    return format_options({"--env-file": env_files, "--env": redact_variables(env, scenario)})
 
 
 def format_options(values: Mapping[str, object]) -> list[str]:

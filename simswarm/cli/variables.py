@@ -9,12 +9,14 @@ import json
 import os
 import re
 from collections.abc import Iterable, Sequence
+from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from simswarm.cli.exits import InvalidUsage
+from simswarm.cli.state import warn
 
 if TYPE_CHECKING:
     from simswarm.scenario.model import Scenario
@@ -98,14 +100,32 @@ def redact_settings(
     return harmless, omitted
 
 
-def redact_variables(assignments: Iterable[str] | None) -> list[str]:
-    """Return the values of `--env`, of which each secret one is reduced to its name."""
+def redact_variables(assignments: Iterable[str] | None, scenario: Scenario) -> list[str]:
+    """Return the values of `--env` as `scenario` stores them; of a secret, only the name."""
     from simswarm.files.secret_values import is_secret
+    from simswarm.scenario.loading.option_mask import mask_value
 
-    return [
-        word.partition("=")[0] if is_secret(*word.partition("=")[::2]) else word
-        for word in assignments or ()
-    ]
+    words = []
+    for word in assignments or ():
+        name, equals, value = word.partition("=")
+        stored = scenario.env.get(name)
+        if not equals or is_secret(name, value) or (stored is not None and stored.sha256):
+            words.append(name)
+        elif stored is None:
+            words.append(f"{name}={mask_value(('env', name), value, scenario)}")
+        else:
+            words.append(f"{name}={stored.value}")
+    return words
+
+
+def warn_of_unexported_variables(arguments: Sequence[str]) -> None:
+    """Say what a printed command with these arguments needs, if the shell lacks its variables."""
+    passed = (word for option, word in pairwise(arguments) if option == "--env")
+    if names := [name for name in passed if "=" not in name and name not in os.environ]:
+        warn(
+            f"warning: printed commands leave out the value of {', '.join(names)}: "
+            "export it before you run them, or add =VALUE"
+        )
 
 
 def _split_secrets(assignment: str) -> tuple[str, list[str]]:

@@ -16,10 +16,12 @@ from simswarm.runner.faults import expand
 from simswarm.runner.support import require_supported_scenario
 from simswarm.scenario.loading.fingerprints import has_other_key
 from simswarm.scenario.loading.load import load_locked_with_overrides
+from simswarm.scenario.loading.secret_mask import list_named_secrets
 from simswarm.scenario.loading.variables import exclude_unused_variables, find_used_variables
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.event import TRIGGERS
+from simswarm.scenario.private_words import Vocabulary
 from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.text.settings import FlagValue
 from simswarm.swarm.base.errors import ScenarioError
@@ -59,7 +61,9 @@ def fork_scenario(
     empty = tuple(Event.model_validate({"at": format_duration(at), "note": FORK_ID}) for _ in added)
     extended = {"events": (*scenario.events, *empty), "env": scenario.all_variables}
     lock = format_locked_scenario(scenario.model_copy(update=extended))
-    changed = load_locked_with_overrides(lock, added, Path(), scenario.origin.key)
+    # The lock has only fingerprints, so the loader couldn't recognize a repeated secret.
+    words = Vocabulary(secrets={*list_named_secrets(scenario.origin.written_secrets)})
+    changed = load_locked_with_overrides(lock, added, Path(), scenario.origin.key, words)
     if has_other_key(scenario):
         other = load_locked_with_overrides(lock, added, Path(), SecretKey.generate())
         _refuse_secrets(changed, other, len(scenario.events))
@@ -68,7 +72,8 @@ def fork_scenario(
         scenario.origin,
         input_files=(*scenario.origin.input_files, *changed.origin.input_files),
         file_warnings=warnings,
-        unused_variables={},
+        unused_variables=changed.origin.unused_variables,
+        written_secrets={**scenario.origin.written_secrets, **changed.origin.written_secrets},
         inherited_images=changed.origin.inherited_images,
         is_changed=True,
     )

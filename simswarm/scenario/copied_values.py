@@ -14,8 +14,8 @@ from itertools import product
 
 from simswarm.scenario.masking import list_strings
 from simswarm.scenario.model import Scenario, actions
-from simswarm.scenario.redaction import HIDDEN_PREFIX, extract_fingerprint
-from simswarm.scenario.secret_key import NO_KEY
+from simswarm.scenario.redaction import extract_fingerprint
+from simswarm.scenario.secret_key import HIDDEN_PREFIX, NO_KEY
 from simswarm.scenario.specs import list_services, list_stacks
 from simswarm.swarm.model.secrets_configs import fingerprint
 from simswarm.swarm.wire.control import CreateService, UpdateService

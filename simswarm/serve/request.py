@@ -109,6 +109,11 @@ class SwarmRequest(ABC):
         reason = f'strconv.ParseUint: parsing "{text}": invalid syntax'
         raise ApiError(400, f"invalid {kind} version '{text}': {reason}")
 
+    def reveal_for(self, filters: Filters, items: Any) -> Any:
+        """Return JSON with the real values of its labels, if a filter compares those."""
+        has_value = any(key.startswith("label") and "=" in text for key, text in filters)
+        return self.state.mask.reveal(items) if has_value else items
+
     def filters(self, allowed_keys: Collection[str] | None, status: int = 500) -> Filters:
         """Parse the `filters` query parameter into (key, value) pairs.
 

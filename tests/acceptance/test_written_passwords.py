@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-import gzip
 import re
 import shutil
-import zipfile
-from base64 import b64decode
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -19,6 +15,7 @@ from simswarm.cli.app import run
 from simswarm.files.secret_values import replace_secrets_in_line
 from simswarm.scenario.loading.load import load_locked, load_scenario, read_scenario
 from simswarm.scenario.loading.write import format_locked_scenario
+from tests.unpacking import unpack
 
 pytestmark = pytest.mark.slow
 
@@ -83,16 +80,8 @@ def project(tmp_path, monkeypatch):
     Path("shop.yaml").write_text(SCENARIO)
 
 
-def unpack(path: Path) -> bytes:
-    """Return a file's content, followed by what its archives and compressed parts contain."""
-    parts = [path.read_bytes()]
-    if zipfile.is_zipfile(path):
-        with zipfile.ZipFile(path) as archive:
-            parts += map(archive.read, archive.namelist())
-    for encoded in re.findall(rb"[A-Za-z0-9+/]{200,}={0,2}", parts[0]):
-        with suppress(ValueError):
-            parts.append(b64decode(encoded))
-    return b"".join(gzip.decompress(p) if p.startswith(b"\x1f\x8b") else p for p in parts)
+def read(path: Path) -> bytes:
+    return b"".join(unpack(path.read_bytes()))
 
 
 @pytest.mark.usefixtures("project")
@@ -107,7 +96,7 @@ def test_no_command_prints_or_saves_a_written_password(capsys):
         found[command] = PLANTED.findall(output.encode())
     for path in Path().rglob("*"):
         if path.is_file() and str(path) not in ("stack.yml", "shop.yaml"):
-            found[str(path)] = PLANTED.findall(unpack(path))
+            found[str(path)] = PLANTED.findall(read(path))
     assert "page.html" in found
     assert {where: set(passwords) for where, passwords in found.items() if passwords} == {}
     assert run(["replay", "a.swrun", "--verify"]) == 0
@@ -155,7 +144,7 @@ def test_only_a_changed_password_starts_an_update_and_a_client_reads_its_own():
         assert len(swarm.tasks("shop_db")) == tasks, command
     assert "PASSWORD=planted2" in swarm.docker("service inspect shop_db")
     swarm.finish().save("a.swrun")
-    assert not PLANTED.findall(unpack(Path("a.swrun")))
+    assert not PLANTED.findall(read(Path("a.swrun")))
     assert run(["replay", "a.swrun", "--verify"]) == 0
 
 

@@ -552,11 +552,12 @@ def test_variables_of_the_command_line_reach_stacks_and_no_secret_is_shown(cli, 
     )
     (here / "prod.env").write_text("TAG=1\n")
     monkeypatch.setenv("DB_PASSWORD", "hunter2")
-    flags = ("--env-file", "prod.env", "--env", "DB_PASSWORD=hunter2", "--env", "X=$1")
+    flags = ("--env-file", "prod.env", "--env", "DB_PASSWORD=hunter2", "--env", "X=a b")
     code, out, err = cli("run", file, *flags, "--set", "env.API_KEY=hunter2", "--format", "json")
     assert code == 0
     assert json.loads(out)["services"]["web"]["image"] == "nginx:1"
-    arguments = "v.yaml --env-file prod.env --env API_KEY --env DB_PASSWORD --env 'X=$1'"
+    arguments = "v.yaml --env-file prod.env --env API_KEY --env DB_PASSWORD --env 'X=a b'"
+    assert "leave out the value of API_KEY: export it" in err
     assert f"simswarm run {arguments} --seed 1" in err
     assert newest(here).meta["command"] == f"simswarm run {arguments} --seed 1"
     assert b"hunter2" not in newest(here).path.read_bytes()

@@ -13,9 +13,6 @@ import subprocess
 import sys
 import time
 import zipfile
-import zlib
-from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -25,6 +22,7 @@ from simswarm.interpreter import python_command
 from simswarm.swarm.model.secrets_configs import fingerprint
 from tests.cli.commands import ALL_COMMANDS
 from tests.live.conftest import engine, machine
+from tests.unpacking import unpack
 
 __all__ = ["engine", "machine"]
 
@@ -120,26 +118,6 @@ LINES = {
 WITHOUT_SECRETS = {"demo", "doctor", "lab", "lab hunt", "lab grade"}
 WITHOUT_SECRETS |= {"live", "live up", "live env", "live down"}
 """The commands that read no scenario, stack or run of the user."""
-_BASE64 = re.compile(rb"[A-Za-z0-9+/]{16,}={0,2}")
-
-
-def unpack(data: bytes, depth: int = 0) -> Iterator[bytes]:
-    """Yield some data, and all that is archived, compressed or in Base64 within it."""
-    parts = []
-    if zipfile.is_zipfile(io.BytesIO(data)):
-        with zipfile.ZipFile(io.BytesIO(data)) as archive:
-            parts = [archive.read(name) for name in archive.namelist()]
-    elif data.startswith(b"\x1f\x8b"):
-        parts = [gzip.decompress(data)]
-    else:
-        yield data
-        with suppress(zlib.error):
-            parts.append(zlib.decompress(data))
-        for text in set(_BASE64.findall(data)) if depth < 4 else ():
-            with suppress(ValueError):
-                parts.append(base64.b64decode(text))
-    for part in parts:
-        yield from unpack(part, depth + 1)
 
 
 def find_leaks(data: bytes) -> set[str]:

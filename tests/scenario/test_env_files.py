@@ -13,6 +13,7 @@ import simswarm
 from simswarm.cli.variables import build_variable_overrides
 from simswarm.files.problems import ScenarioErrors
 from simswarm.scenario.loading.load import check, load_scenario
+from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.swarm.base.errors import ScenarioError
 
@@ -29,6 +30,10 @@ def load(folder, text, settings=None, **keys):
     return load_scenario(scenario, settings)
 
 
+def get_url(scenario):
+    return SecretMask.for_scenario(scenario, scenario.origin.key).reveal(scenario.variables["URL"])
+
+
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("sh"), reason="needs a shell")
 @given(st.lists(st.sampled_from(PARTS), max_size=4), st.sampled_from(["", " # note", "  "]))
@@ -36,7 +41,7 @@ def test_a_value_is_that_of_a_shell(tmp_path_factory, parts, ending):
     text = f"A='a b'\nexport B=\nURL={''.join(parts)}{ending}\nA=later\n"
     script = ["sh", "-c", f'{text}printf %s "$URL"']
     shell = subprocess.run(script, capture_output=True, text=True, env={"PATH": "/bin:/usr/bin"})
-    assert load(tmp_path_factory.mktemp("env"), text).variables["URL"] == shell.stdout
+    assert get_url(load(tmp_path_factory.mktemp("env"), text)) == shell.stdout
 
 
 def test_files_refer_to_the_scenarios_variables_but_not_to_the_machines(tmp_path, monkeypatch):
@@ -44,7 +49,7 @@ def test_files_refer_to_the_scenarios_variables_but_not_to_the_machines(tmp_path
     (tmp_path / "b.env").write_text("NAME=$KIND-1\n")
     options = build_variable_overrides(["HOST=db"], [tmp_path / "b.env"])
     scenario = load(tmp_path, "URL=$HOST:${PORT:-5432}/$NAME", options, env={"KIND": "shop"})
-    assert scenario.variables["URL"] == "db:5432/shop-1"
+    assert get_url(scenario) == "db:5432/shop-1"
     assert scenario.origin.warnings == ()
 
 

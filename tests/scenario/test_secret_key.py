@@ -76,12 +76,32 @@ def test_a_platform_without_hard_links_keeps_its_key(become, monkeypatch):
     assert SecretKey().id == SecretKey().id
 
 
-def test_a_damaged_key_is_replaced_and_not_used(become):
+@pytest.mark.parametrize("content", [b"", b"secret_key: 12", b"\xff" * 64])
+def test_a_damaged_key_is_reported_and_kept(become, cli, content):
     path = become("ann")
     path.parent.mkdir(parents=True)
-    path.touch()
-    assert SecretKey().id == SecretKey().id
-    assert path.stat().st_size > 0
+    path.write_bytes(content)
+    code, result, _ = cli("run", "scenario.yaml")
+    assert code == 2
+    assert "restore the file, or delete it" in json.dumps(result)
+    assert path.read_bytes() == content
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("form", ["secret_key: {}\r\n", "{}"])
+def test_a_key_is_read_as_users_save_it(become, form, encoding):
+    path = become("ann")
+    before = SecretKey().id
+    path.write_text(form.format(path.read_text().split()[1]), encoding)
+    assert SecretKey().id == before
+
+
+def test_a_sweep_names_the_key_that_keeps_it_from_being_extended(become, cli):
+    for user, expected in (("ann", 0), ("bob", 2), ("ann", 0)):
+        become(user)
+        code, result, _ = cli("sweep", "scenario.yaml", "--out", "nightly", "--seeds", "1", "-j1")
+        assert code == expected
+        assert ("another key for secrets: copy" in json.dumps(result)) == (user == "bob")
 
 
 def test_a_scenario_without_secrets_needs_no_key(become):

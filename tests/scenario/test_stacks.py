@@ -140,9 +140,7 @@ def test_resources():
     ],
 )
 def test_variables_have_their_default(text, image):
-    stack = {"services": {"web": {"image": "a:1", "labels": {"x": text}}}}
-    scenario = load_scenario("simswarm: 1\nname: x\n", set={"stack": stack})
-    assert scenario.services[0].task.container.labels == (("x", image),)
+    assert service(hostname=text).task.container.hostname == image
 
 
 def test_a_variable_of_the_environment_is_not_read(monkeypatch):
@@ -296,13 +294,13 @@ def test_env_files_come_before_the_environment_and_stay_out_of_bundles(tmp_path)
     (tmp_path / "b.env").write_text("D=1\nA=other\n")
     (tmp_path / "s.yaml").write_text(
         "simswarm: 1\nstack: {services: {web: {image: 'w:1', env_file: [a.env, b.env], "
-        "environment: {B: '$$y'}}}}\n"
+        "environment: {B: 'y'}}}}\n"
     )
     scenario = load_scenario(tmp_path / "s.yaml")
     a, b, d = scenario.services[0].task.container.env
     assert (a, b, d) == (
         f"A={SecretKey().identify(b'other')}",
-        "B=$y",
+        "B=y",
         f"D={SecretKey().identify(b'1')}",
     )
     locked = format_locked_scenario(scenario)
@@ -361,7 +359,7 @@ def test_several_files_and_what_they_name_survive_the_lock(tmp_path):
     assert isinstance(action, actions.Docker)
     assert action.stack is not None
     assert [one.image for one in action.stack.config.services] == ["a:1", "w:2"]
-    assert action.stack.config.configs[0][1].data == b"hello"
+    assert action.stack.config.configs[0][1].data.endswith(SecretKey().identify(b"hello").encode())
     locked = format_locked_scenario(scenario)
     assert load_locked(locked) == scenario
     assert "hunter2" not in locked

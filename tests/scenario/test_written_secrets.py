@@ -13,8 +13,10 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.runner.fork import fork_scenario
-from simswarm.scenario.loading.load import load_locked, load_scenario, read_scenario
-from simswarm.scenario.loading.option_mask import mask_event, mask_known_secrets, mask_setting
+from simswarm.scenario.loading.event_strings import Text
+from simswarm.scenario.loading.load import check, load_locked, load_scenario, read_scenario
+from simswarm.scenario.loading.option_mask import mask_event, mask_setting
+from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.programs.inference import infer_applications
 from simswarm.scenario.programs.traefik.settings import extract_provider_options
@@ -148,6 +150,29 @@ def test_an_error_in_a_scenario_hides_the_secrets_of_its_stack_files():
     assert "ping -a *******" in problem.text()
 
 
+@pytest.mark.parametrize("mistake", ["helthcheck: 1", "container_name: a"])
+@pytest.mark.parametrize("file", ["stack.yml", "simswarm: 1\nstack: stack.yml"])
+def test_the_excerpt_of_a_problem_hides_a_private_word(file, mistake):
+    web = f"{{image: db, command: [db, -a, Tulip$$x7], {mistake}}}"
+    Path("stack.yml").write_text(f"services: {{db: {web}}}")
+    assert "-a, *********]" in check(file)[0].text()
+
+
+@pytest.mark.parametrize("web", ["{image: db, comand: db -pTulip77}", "{command: db Tulip77, ]"])
+def test_an_excerpt_hides_a_likely_password_in_a_broken_stack(web):
+    Path("stack.yml").write_text(f"services: {{db: {web}}}")
+    assert "Tulip" not in check("stack.yml")[0].text()
+
+
+@settings(max_examples=200)
+@given(
+    st.text("aZ7 :@$=,/-&\"'{}h", max_size=14), st.sampled_from(["command", "variable", "label"])
+)
+def test_a_masked_text_has_nothing_more_to_mask(text, role):
+    masked = SecretMask(SecretKey()).convert(Text(role, "", (text,)))
+    assert SecretMask(SecretKey.generate()).convert(Text(role, "", masked)) == masked
+
+
 def test_a_config_stays_unchanged_if_a_release_drops_the_variable_with_its_password():
     data = build({"environment": {"DB_PASSWORD": "tulip-7"}}, "db:5432:*:me:tulip-7\n")
     release = build({"environment": {"DB_PASSWORD": "tulip-8"}}, "db:5432:*:me:tulip-7\n")["stack"]
@@ -176,19 +201,61 @@ def test_the_config_of_a_command_is_masked():
     )
 
 
+def test_a_config_keeps_only_its_size_and_a_fingerprint():
+    text = "db:5432:*:me:tulip\n" * 3
+    scenario = load_scenario(build({}, text))
+    assert_hidden(scenario)
+    assert "base64" not in format_locked_scenario(scenario)
+    assert len(get_config(scenario)) == len(text)
+
+
 @pytest.mark.parametrize(
-    "text",
+    ("action", "running"),
     [
-        'password = {{ secret "db" }}\n',
-        'PASSWORD="$(cat /run/secrets/db)"\nTOKEN=${TOKEN}\n',
-        "ssl_certificate_key /etc/key.pem;\nproxy_pass http://web:80;\nserver_tokens off;\n",
-        "secrets:\n  - db_password\ntokens:\n  - name: ci\npasswords: []\n",
-        'middlewares: ["auth", "gzip"]\nauth:\n  enabled: true\n',
-        "serve --token-file token --no-password db --api-key --verbose\n",
+        ('{{ .Task.Slot }} {{- if eq (env "A") "tulip7" }} tulip {{ end }}', 1),
+        ("{{/* tulip7 */}}", 1),
+        ('{{ secret "absent" }}', 0),
+        ("{{ .Task.Absent }}", 0),
+        ("{{ tulip", 0),
     ],
 )
-def test_a_config_without_a_written_secret_is_unchanged(text):
-    assert get_config(load_scenario(build({}, text))) == text.encode()
+def test_a_template_keeps_only_its_syntax(action, running):
+    data = build({}, f"a: tulip\nb: '{action}'\n", until="4s")
+    data["stack"]["configs"]["app"]["template_driver"] = "golang"
+    assert_hidden(load_scenario(data))
+    assert simswarm.run(data).result["services"]["web"]["running"] == running
+
+
+def test_a_client_reads_the_real_config_and_finds_a_service_by_its_real_label():
+    web = {"command": ["sh", "-c", "cat /app; sleep 99"], "deploy": {"labels": {"team": "Blue1"}}}
+    Path("app.yml").write_text(json.dumps(build(web, "me:tulip\n")["stack"]))
+    swarm = simswarm.Cluster(1, 0, stack="app.yml", begin="converged")
+    assert "me:tulip" in swarm.docker("service logs web")
+    assert base64.b64encode(b"me:tulip\n").decode() in swarm.docker("config inspect app")
+    assert "web" in swarm.docker("service ls --filter label=team=Blue1")
+
+
+@pytest.mark.parametrize("command", ["stack deploy -c app.yml a", "service create -e PIN a:1"])
+def test_a_session_masks_a_variable_of_its_scenario_when_it_is_first_used(command):
+    stack = {"services": {"a": {"image": "a:${TAG}", "environment": ["PIN"]}}}
+    Path("app.yml").write_text(json.dumps(stack))
+    swarm = simswarm.Cluster.load(build({}, env={"PIN": "tulip7", "TAG": "Blue1"}))
+    swarm.docker(command)
+    swarm.advance("3s")
+    assert ("a:Blue1" in swarm.docker("service ls")) == command.startswith("stack")
+    run = swarm.finish()
+    assert "tulip" not in run.lock() + repr(run.trace)
+    assert simswarm.run(run.lock()).digest == run.digest
+
+
+@pytest.mark.parametrize(
+    ("path", "codes"),
+    [("env.PIN", ["E172"]), ("env.TAG", []), ("stack.services.web.command", ["E172"])],
+)
+def test_a_grid_may_vary_an_image_but_nothing_private(path, codes):
+    web = {"image": "w:${TAG}", "environment": ["PIN"]}
+    data = build(web, env={"PIN": "1", "TAG": "1"}, sweep={"grid": {path: ["Tulip1", "Tulip2"]}})
+    assert [problem.code for problem in read_scenario(json.dumps(data), {})[1]] == codes
 
 
 @pytest.mark.parametrize(
@@ -299,9 +366,9 @@ def test_a_setting_keeps_a_name_that_equals_a_password():
     ],
 )
 def test_a_masked_event_gives_the_same_fork(text):
-    masked = mask_event(text, SecretKey())
-    assert "tulip" not in masked
     scenario = load_scenario(build({}))
+    masked = mask_event(text, scenario)
+    assert "tulip" not in masked
     real, repeated = (fork_scenario(scenario, 1, [event]).events[0] for event in (text, masked))
     assert real.model_dump() == repeated.model_dump()
 
@@ -315,12 +382,12 @@ def test_a_masked_event_gives_the_same_fork(text):
     ],
 )
 def test_an_event_without_a_secret_is_repeated_as_written(text):
-    assert mask_event(text, SecretKey()) == text
+    assert mask_event(text, load_scenario(build({}))) == text
 
 
 @pytest.mark.parametrize("flag", ["--health-cmd ", "-health-cmd="])
 def test_a_fork_hides_a_secret_of_its_scenario(flag):
-    scenario = load_scenario(build({"command": "db --password tulip-7"}))
-    event = mask_known_secrets(f"docker: service update {flag}'ping -a tulip-7' web", scenario)
-    assert "tulip" not in event
+    scenario = load_scenario(build({"command": "db --password tulipan"}))
+    event = f"docker: service update {flag}'login tulipan' web"
+    assert "tulip" not in mask_event(event, scenario)
     assert_hidden(fork_scenario(scenario, 0, [event]))

@@ -10,9 +10,9 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from simswarm.files.problems import Place, ScenarioErrors
-from simswarm.files.secret_values import extract_value_name, is_secret, replace_named_values
 from simswarm.files.yamltext import Document, FloatWithText
 from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.scenario.loading.write import format_locked_scenario
 
 TEXT = (
@@ -146,12 +146,6 @@ PLAIN = st.one_of(
 )
 
 
-def has_secret(key, text):
-    """Return True for a label that the loader must hide, in whole or in part."""
-    without_secrets = replace_named_values(text, lambda name, value: "")
-    return is_secret(extract_value_name(key), text) or without_secrets != text
-
-
 @pytest.mark.slow
 @given(st.dictionaries(PLAIN.filter(bool), PLAIN, max_size=4))
 @example({"a": "9" * 401})
@@ -162,9 +156,7 @@ def test_a_locked_scenario_keeps_every_text(labels):
     service = {"image": "a:1", "labels": written}
     scenario = load_scenario("simswarm: 1\nname: x\n", set={"stack": {"services": {"a": service}}})
     loaded = dict(scenario.services[0].task.container.labels)
-    assert loaded.keys() == labels.keys()
-    if not any(has_secret(key, text) for key, text in labels.items()):
-        assert loaded == labels
+    assert SecretMask.for_scenario(scenario, scenario.origin.key).reveal(loaded) == labels
     assert load_scenario(format_locked_scenario(scenario)) == scenario
 
 

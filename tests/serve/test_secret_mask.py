@@ -42,7 +42,7 @@ def test_a_recording_has_no_secret_and_replays_the_same_updates(tmp_path):
         server.advance("10s")
         logs = server.get("/services/db/logs?stdout=1")
         assert b"first-pw first-pw --password=flag-pw" in logs
-        container = server.get("/containers/json")[0]["Id"]
+        container = server.get('/containers/json?filters={"label":["note=first-pw"]}')[0]["Id"]
         assert set(env) <= set(server.get(f"/containers/{container}/json")["Config"]["Env"])
         assert (update(server, "db"), update(server, "old")) == (1, 1)
         assert update(server, "db", Env=["POSTGRES_PASSWORD=second-pw"]) == 2

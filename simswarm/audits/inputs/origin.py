@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from simswarm.files.problems import Place
+from simswarm.scenario.loading.option_mask import mask_excerpts
 from simswarm.scenario.loading.stack_files import LoadedStack, Source, count_existing_path_keys
 from simswarm.scenario.model.stack import Stack
 
@@ -75,7 +76,7 @@ class StackOrigin:
         """Return the number and the text of the line at a place, unless it is in another file."""
         for document in (source.document for source in self.sources):
             if document.file == place.file:
-                return document.problem("", "", place).excerpt[-1:]
+                return mask_excerpts([document.problem("", "", place)], [document])[0].excerpt[-1:]
         return ()
 
     def locate_item(self, service: str, keys: Sequence[str], item: str) -> Place:

@@ -65,6 +65,7 @@ from simswarm.scenario.loading.load import (
     looks_like_scenario,
 )
 from simswarm.scenario.loading.reading import Reading
+from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.scenario.loading.write import format_scenario_data
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.audit import AuditSettings
@@ -230,6 +231,8 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
         data = _label_nodes_with_ids(environment.copy_of, data)
     absent = {*others, *environment.applications} - own
     data = remove_service_references(data, absent, Services(scenario))
+    secrets = {**environment.origin.written_secrets, **scenario.origin.written_secrets}
+    mask = SecretMask(scenario.origin.key, secrets)
     return AuditInput(
         {"simswarm": 1, "name": name, **data},
         {stack.name: declare_as_external(stack, shared) for stack in scenario.stack},
@@ -241,6 +244,9 @@ def _build_audit_input(name: str, reading: Reading, environment: Scenario) -> Au
         assumptions=(),
         node_states=node_states,
         default_node_counts=list_default_node_counts(environment),
+        unmasked_variables=mask.reveal(
+            {name: item.value for name, item in scenario.env.items() if not item.sha256}
+        ),
         warnings=(
             *scenario.origin.file_warnings,
             *describe_unprefixed_names(environment.applications.keys() - own, reading.stacks),

@@ -229,6 +229,38 @@ def is_opaque_to_swarm(keys: tuple[str, ...], *, is_first: bool) -> bool:
     return any(".".join(keys[:length]) in _PASSED_ON for length in (1, 2))
 
 
+class Segment(NamedTuple):
+    """Literal text of a stack file's string, or one reference to a variable."""
+
+    text: str
+    """What it becomes when it is interpolated."""
+    variable: str = ""
+    source: str = ""
+    """The reference as it is written."""
+    is_default: bool = False
+    """True if `text` is the default that the reference states."""
+
+
+def split_references(
+    text: str, environment: Mapping[str, str], *, uses_defaults: bool = False
+) -> list[Segment]:
+    """Split a string into literal text and references, which alternate.
+
+    With `uses_defaults`, a default also replaces a variable that has a value.
+    """
+    segments = []
+    position = 0
+    for match in _VARIABLE.finditer(text):
+        name, operator, rest = _split_variable_reference(match)
+        if name:
+            value = environment.get(name, "")
+            is_default = "-" in operator and (uses_defaults or not value)
+            segments.append(Segment(text[position : match.start()].replace("$$", "$")))
+            segments.append(Segment(rest if is_default else value, name, match[0], is_default))
+            position = match.end()
+    return [*segments, Segment(text[position:].replace("$$", "$"))]
+
+
 def _split_variable_reference(match: re.Match[str]) -> tuple[str, str, str]:
     """Return a variable's name, its operator and the text after that; all empty for a lone `$`."""
     variable = match["named"] or match["braced"] or ""

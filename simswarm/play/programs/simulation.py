@@ -227,8 +227,8 @@ async def _save(invocation: Invocation, name: str) -> None:
     arguments = f"{quote(name)} --strategy {quote(source)}" if source else quote(name)
     invocation.front_end.notify(
         f"Where simswarm is installed, replay the session with `simswarm run {arguments}`, or "
-        f"continue it with `simswarm play {arguments}`. Secrets, and values whose names say that "
-        "they are secret, are saved as fingerprints. The rest is saved as typed."
+        f"continue it with `simswarm play {arguments}`. Secrets, configs and words that could be "
+        "passwords are saved as fingerprints. Names and plain words are saved as typed."
     )
     if is_too_large(recording):
         invocation.front_end.notify(f"Warning: {name} is too large to load; save shorter sessions.")

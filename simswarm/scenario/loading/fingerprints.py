@@ -10,11 +10,11 @@ from simswarm.docker.client.commands.secrets import CreateSecretOrConfigCommand
 from simswarm.docker.client.commands.service import CreateCommand
 from simswarm.docker.compose.loader import FileKind
 from simswarm.files.secret_values import is_secret
-from simswarm.scenario.loading.event_strings import Role, list_events_with_stacks, map_event
+from simswarm.scenario.loading.event_strings import Text, list_events_with_stacks, map_event
 from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.scenario.model import Event, Scenario, actions
-from simswarm.scenario.redaction import HIDDEN_PREFIX
-from simswarm.scenario.secret_key import SecretKey
+from simswarm.scenario.model.environment import Variable
+from simswarm.scenario.secret_key import HIDDEN_PREFIX, SecretKey
 from simswarm.scenario.secrets_configs import LockedFiles, Payload, is_public_payload
 from simswarm.swarm.wire.control import CreateSecretOrConfig, UpdateSecretOrConfig
 
@@ -23,9 +23,14 @@ _HIDDEN = re.compile(f"{HIDDEN_PREFIX}[0-9a-f]{{6}}")
 
 def has_fingerprints(scenario: Scenario) -> bool:
     """Return True if a scenario's locked form stands for a secret by a fingerprint."""
-    return any(variable.sha256 for variable in scenario.env.values()) or any(
+    return any(map(is_masked, scenario.env.values())) or any(
         map(sends_fingerprints, list_events_with_stacks(scenario))
     )
+
+
+def is_masked(variable: Variable) -> bool:
+    """Return True if a fingerprint stands for a variable's value, or for a part of it."""
+    return bool(variable.sha256 or _HIDDEN.search(variable.value))
 
 
 def has_secrets(scenario: Scenario) -> bool:
@@ -43,13 +48,13 @@ def sends_fingerprints(event: Event) -> bool:
             request=CreateSecretOrConfig(spec=spec) | UpdateSecretOrConfig(spec=spec)
         ):
             return bool(spec.data)
-        case actions.Docker(env=env) if any(variable.sha256 for variable in env.values()):
+        case actions.Docker(env=env) if any(map(is_masked, env.values())):
             return True
-    strings = []
+    strings: list[str] = []
 
-    def collect(text: str, role: Role) -> str:
-        strings.append(text)
-        return text
+    def collect(text: Text) -> tuple[str, ...]:
+        strings.extend(text.parts)
+        return text.parts
 
     map_event(event, collect)
     return any(map(_HIDDEN.search, strings)) or any(_list_files_with_fingerprints(event))

@@ -1,108 +1,122 @@
-"""Masks the secrets in the text of `--set` and `--with`, which reports print and bundles store.
+"""Masks what reports repeat of their input: `--set`, `--with`, and the excerpts of problems.
 
-A secret gets the fingerprint that the loader gives it, so the masked option repeats the run.
+A private part gets the fingerprint that the loader gives it, so the masked option repeats the run.
 """
 
 from __future__ import annotations
 
+import json
 import re
-from itertools import pairwise
+from collections.abc import Iterable
 from typing import Any
 
-from simswarm.files.secret_values import (
-    extract_value_name,
-    is_password_flag,
-    is_secret,
-    replace_secrets_in_line,
-)
+from simswarm.files.problems import Problem
+from simswarm.files.secret_values import MIN_SECRET_LENGTH
 from simswarm.files.yamltext import Document
 from simswarm.scenario.grammar.forms import get_source_text
-from simswarm.scenario.loading.event_strings import list_events_with_stacks
+from simswarm.scenario.loading.event_strings import (
+    StackMapper,
+    convert_string,
+    map_command_line,
+    map_spec,
+)
 from simswarm.scenario.loading.secret_mask import SecretMask
 from simswarm.scenario.loading.write import format_flow_style
-from simswarm.scenario.model import Event, Scenario
-from simswarm.scenario.model.actions import Docker
+from simswarm.scenario.model import Scenario
 from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.text.settings import parse_setting, split_path
 
-_NAMED_VALUES = frozenset(("env", "environment", "labels", "args", "options", "driver_opts"))
-"""The keys below which the user names values. Elsewhere, `auth` may be the name of a service."""
-_SECTIONS_WITH_SERVICES = ("stack", "events")
-_COMMAND = re.compile(r"(events\.([0-9]+\.)?)?docker(\.command)?")
-_REFERENCE = re.compile(r"(?<!\$)\$[{A-Za-z_]")
+_STACK_SECTION = re.compile(r"services|networks|volumes|secrets|configs|x-(?!simswarm).+")
+_FLAG = r"""(?<![\w-])-[\w.-]+[ =,"']*"""
 
 
 def mask_setting(text: str, scenario: Scenario) -> str:
     """Return a valid `PATH=VALUE` without secrets. `scenario` was loaded with that setting."""
     path, value = parse_setting(text)
-    keys = tuple(map(str, split_path(path)))
-    mask = SecretMask(scenario.origin.key)
-    if keys[0] in _SECTIONS_WITH_SERVICES:
-        # The setting may repeat a secret that has its name elsewhere in the scenario.
-        mask.secrets |= scenario.origin.written_secrets
-        mask.mask_all(list_events_with_stacks(scenario))
-    masked = _mask_value(keys, value, mask)
+    masked = mask_value(tuple(map(str, split_path(path))), value, scenario)
     return text if masked == value else f"{path}={format_flow_style(masked)}"
 
 
-def mask_known_secrets(text: str, scenario: Scenario) -> str:
-    """Return the YAML mapping of an event, in whose docker command a scenario's secrets are masked.
-
-    The loader can't do that, because it adds the event to the masked scenario.
-    """
+def mask_event(text: str, scenario: Scenario) -> str:
+    """Return the YAML mapping of a scenario's new event without secrets."""
     event = Document(text, "--with").data
-    if not (isinstance(event, dict) and "docker" in event and scenario.origin.written_secrets):
-        return text
-    mask = SecretMask(scenario.origin.key, dict(scenario.origin.written_secrets))
-    masked = event | {"docker": _mask_value(("docker",), event["docker"], mask)}
+    masked = mask_value(("events",), event, scenario)
     return text if masked == event else format_flow_style(masked)[1:-1]
 
 
-def mask_event(text: str, key: SecretKey) -> str:
-    """Return the YAML mapping of an event without secrets."""
-    event = Document(text, "--with").data
-    masked = _mask_value((), event, SecretMask(key))
-    return text if masked == event else format_flow_style(masked)[1:-1]
+def mask_value(path: tuple[str, ...], value: Any, scenario: Scenario) -> Any:
+    """Return the data for a path of a scenario without its private parts."""
+    if path[0] not in ("stack", "events", "env"):
+        return value
+    mask = SecretMask.for_scenario(scenario, scenario.origin.key)
+    match path:
+        case ("env", name) if name in scenario.env:  # Its uses have decided what is private.
+            text, stored = get_source_text(value), scenario.env[name].value
+            if mask.reveal(stored) == text:
+                return value if stored == text else stored
+        case ("env",) if isinstance(value, dict):
+            return {name: mask_value(("env", name), value[name], scenario) for name in value}
+    return _mask_data(path, value, mask)
 
 
-def _mask_value(path: tuple[str, ...], value: Any, mask: SecretMask) -> Any:
-    match value:
-        case dict():
-            return {key: _mask_value((*path, str(key)), value[key], mask) for key in value}
-        case list():
-            return [
-                _mask_value(("args", "PASSWORD") if _is_password(flag, item) else path, item, mask)
-                for flag, item in pairwise(("", *value))
-            ]
-        case None:
+def mask_excerpts(problems: list[Problem], documents: Iterable[Document]) -> list[Problem]:
+    """Replace the private words of scenarios and stacks by asterisks in the problems' excerpts."""
+    if not any(problem.excerpt for problem in problems):
+        return problems
+    mask = SecretMask(SecretKey.generate())
+    for document in (part for own in documents for part in (own, *own.included.values())):
+        is_scenario = isinstance(document.data, dict) and "simswarm" in document.data
+        _mask_data(() if is_scenario else ("stack",), document.data, mask)
+    forms = (form for word in mask.secrets.values() for form in (word, word.replace("$", "$$")))
+    spellings = {written for form in forms for written in (form, json.dumps(form)[1:-1])}
+    words = sorted(spellings, key=len, reverse=True)
+
+    def hide(line: str) -> str:
+        for word in filter(line.__contains__, words):
+            # A plain or short word may be a key or a name elsewhere in the line.
+            is_ordinary = len(word) < MIN_SECRET_LENGTH or (word.isalpha() and word.islower())
+            pattern = rf"({_FLAG if is_ordinary else ''}){re.escape(word)}(?![a-z])"
+            line = re.sub(pattern, r"\g<1>" + "*" * len(word), line)
+        return line
+
+    return [
+        problem._replace(excerpt=tuple((number, hide(line)) for number, line in problem.excerpt))
+        for problem in problems
+    ]
+
+
+def _mask_data(path: tuple[str, ...], value: Any, mask: SecretMask) -> Any:
+    keys = tuple("" if key.isdecimal() else key for key in path)
+    is_in_stack = not {"stack", "deploy"}.isdisjoint(keys)
+    sections = [at for at, key in enumerate(keys) if is_in_stack and _STACK_SECTION.fullmatch(key)]
+    if sections:
+        return StackMapper(mask.convert, {}).map(value, keys[sections[0] :])
+    match keys, value:
+        case _, dict():
+            return {key: _mask_data((*path, str(key)), value[key], mask) for key in value}
+        case (*_, "update", "command"), list():
+            words = tuple(map(get_source_text, value))
+            masked = map_spec(words, mask.convert, "command")
+            return value if masked == words else list(masked)
+        case _, list():
+            return [_mask_data((*path, "0"), item, mask) for item in value]
+        case _, None:
             return None
-        case str() if _COMMAND.fullmatch(".".join(path)):
-            event = Event.model_construct(docker=Docker(command=value))
-            command = mask.mask(event, ()).docker
-            assert command is not None
-            return command.command
     text = get_source_text(value)
-    masked = _mask_text(path, text, mask)
+    masked = _mask_text(keys, text, mask)
     return value if masked == text else masked
 
 
-def _is_password(flag: object, word: object) -> bool:
-    return is_password_flag(str(flag)) and not str(word).startswith(("--", "/"))
-
-
-def _mask_text(path: tuple[str, ...], text: str, mask: SecretMask) -> str:
-    is_interpolated = "services" in path or "stack" in path
-    has_names = any(key in _NAMED_VALUES or key.startswith("x-") for key in path)
-    if has_names and not (is_interpolated and _REFERENCE.search(text)):
-        is_entry = path[-1] in _NAMED_VALUES
-        name, _, value = text.partition("=") if is_entry else (".".join(path), "", text)
-        name = extract_value_name(name)
-        real = value.replace("$$", "$") if is_interpolated else value
-        if is_secret(name, real) and (masked := mask.add_variable(name, real)) != real:
-            return text.removesuffix(value) + (
-                masked.replace("$", "$$") if is_interpolated else masked
-            )
-    masked = replace_secrets_in_line(text, mask.add_variable)
-    if is_interpolated and "$" not in masked.replace("$$", ""):
-        return mask.mask_repetitions(masked.replace("$$", "$")).replace("$", "$$")
-    return mask.mask_repetitions(masked)
+def _mask_text(keys: tuple[str, ...], text: str, mask: SecretMask) -> str:
+    match keys:
+        case (*_, "docker") | (*_, "docker", "command"):
+            return map_command_line(text, mask.convert, {})
+        case (*_, "update", "command") | (*_, "update", "command", ""):
+            return convert_string("command", "", text, mask.convert)
+        case (*_, "update", "labels", key):
+            return convert_string("label", key, text, mask.convert)
+        case (*_, "update", "env", name):
+            return mask.add_variable(name, text)
+        case (*_, "env", name) if (name, text) not in mask.known.needed_variables:
+            return mask.add_variable(name, text)
+    return text

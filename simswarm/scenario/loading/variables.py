@@ -38,10 +38,12 @@ from simswarm.files.problems import Problem, did_you_mean
 from simswarm.files.secret_values import MIN_SECRET_LENGTH, is_password, looks_like_generated_secret
 from simswarm.files.yamltext import Path
 from simswarm.scenario.empty_addresses import Values, find_lacking_host
+from simswarm.scenario.host_names import hash_host_names
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.environment import Variable, read_variable
 from simswarm.scenario.model.stack import Stack
-from simswarm.scenario.redaction import HIDDEN_PREFIX, redact
+from simswarm.scenario.redaction import redact
+from simswarm.scenario.secret_key import HIDDEN_PREFIX
 from simswarm.scenario.text.env_files import (
     Assignment,
     EnvFileSyntaxError,
@@ -53,6 +55,7 @@ from simswarm.swarm.base.errors import SimswarmError
 
 MAX_EXPANSION = 10_000_000
 """The most characters that the references of env files may add; each line can double them."""
+_ADDRESS = re.compile(r"(?P<scheme>https?://)?(?P<host>[\w.-]+)(:[0-9]{1,5})?(/[a-z/_-]*)?")
 Report = Callable[[str, str, Path], Problem]
 """Creates a problem from an error code, a message, and the path of the wrong value."""
 
@@ -83,6 +86,16 @@ class Environment(NamedTuple):
     def values(self) -> dict[str, str]:
         """The variables' values by name, for interpolation into stack files."""
         return {name: variable.value for name, variable in self.variables.items()}
+
+    def reveal_addresses(self, names: Collection[str]) -> Environment:
+        """Return a copy in which a service's address, as in `AUTH=door:3000`, is no secret."""
+        variables = dict(self.variables)
+        for name, variable in self.variables.items():
+            if variable.sha256 and (found := _ADDRESS.fullmatch(variable.value)):
+                address = f"{found['host']}:80" if found["scheme"] else variable.value
+                if found["host"].lower() in names and hash_host_names(name, address, names):
+                    variables[name] = Variable(variable.value, unset=variable.unset)
+        return self._replace(variables=variables)
 
     def reveal_required_values(self, uses: Sequence[VariableUse]) -> Environment:
         """Return a copy in which the variables that the simulation depends on are not redacted.

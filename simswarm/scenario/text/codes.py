@@ -73,7 +73,7 @@ EXPLANATIONS: dict[str, str] = {
     "expectations are selected by id or name: events.noise.link.loss.",
     "E171": "A sweep can measure only the kinds or names of its expectations, or a built-in "
     "metric.",
-    "E172": "A grid can't vary the seed, or a variable that contains a secret, which journals and "
+    "E172": "A grid can't vary the seed, or a value that may be a password, which journals and "
     "tables would show.",
     "E180": "No service has this name or alias, at the start or later. The keys of `applications` "
     "are the services' own names, with the prefix of a named stack.",
@@ -109,9 +109,9 @@ EXPLANATIONS: dict[str, str] = {
     "W213": "The stack needs an existing network, secret or config. List it under "
     "`cluster.existing`, or create it in an event; otherwise the deploy fails. If an external "
     "volume is missing on a node, Docker creates an empty volume.",
-    "W214": "The scenario refers to a file that appears to be private. Bundles include its "
-    "content, so anyone who receives the bundle can read it. For secrets, bundles include only a "
-    "fingerprint.",
+    "W214": "The scenario refers to a file that appears to be private. Bundles may include "
+    "parts of it, which anyone who receives the bundle can read. For secrets, bundles include only "
+    "a fingerprint.",
     "W215": "The command will fail: a file that it names can't be read, or the swarm refuses it.",
     "W216": "All requests will fail. External requests need a port that the service, or its "
     "proxy, publishes in the mode given by `via`. Requests from a container need a network shared "
@@ -172,7 +172,7 @@ for _number, _text in _NOT_YET.items():
 
 LIVE_EXPLANATIONS: dict[str, str] = {
     "E401": "A live run can't perform this action, because it can't manipulate a real image, disk "
-    "or clock, or control how a container exits. Use `run` to simulate it.",
+    "or clock, control how a container exits, or restore a config. Use `run` to simulate it.",
     "E402": "This setting applies only to a simulated machine or network. The nodes of a live "
     "swarm are processes on this machine; use events to inject faults.",
     "E404": "Added capabilities, sysctls, some ulimits, bind mounts and a volume's driver_opts "

@@ -71,7 +71,8 @@ async def _list_networks(request: ApiRequest) -> object:
         "type": lambda item, value: NETWORKS["type"](item, value) != is_built_in(item),
         "dangling": lambda item, value: NETWORKS["dangling"](item, value) != is_used(item),
     }
-    return apply_filters(await views.list_visible_networks(request), request.filters(tests), tests)
+    networks, filters = await views.list_visible_networks(request), request.filters(tests)
+    return apply_filters(request.reveal_for(filters, networks), filters, tests)
 
 
 async def _inspect_network(request: ApiRequest) -> JsonObject:

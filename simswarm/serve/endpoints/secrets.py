@@ -61,6 +61,7 @@ async def _list_secrets_or_configs(kind: SecretOrConfigKind, request: SwarmReque
     ]
     if names:
         items = [item for item in items if any(tests[key](item, value) for key, value in names)]
+    items = request.reveal_for(filters, items)
     return apply_filters(items, tuple(pair for pair in filters if pair[0] == "label"), tests)
 
 

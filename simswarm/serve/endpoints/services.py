@@ -87,7 +87,7 @@ async def _list_services(request: SwarmRequest) -> object:
         for task in (await request.ask(control.ListTasks(), control.TaskList)).tasks:
             tasks.setdefault(task.service_id, []).append(task)
     data = [_build_service_json(request, service, tasks.get(service.id)) for service in services]
-    return apply_filters(data, filters, _SERVICE_FILTERS)
+    return apply_filters(request.reveal_for(filters, data), filters, _SERVICE_FILTERS)
 
 
 async def _inspect_service(request: SwarmRequest) -> JsonObject:
@@ -269,8 +269,8 @@ async def _list_tasks(request: SwarmRequest) -> object:
     if not other_filters:
         return await _tasks_to_json(request, tasks)
     rows = [
-        {"ID": task.id, "Name": task.name, "ServiceLabels": dict(task.service_labels)}
-        | {"DesiredState": STATE_NAMES[task.desired_state], "Task": task}
+        {"ID": task.id, "Name": task.name, "DesiredState": STATE_NAMES[task.desired_state]}
+        | {"ServiceLabels": request.reveal_for(filters, dict(task.service_labels)), "Task": task}
         for task in tasks
     ]
     return await _tasks_to_json(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from hashlib import sha256
 from types import SimpleNamespace
 
 import pytest
@@ -209,6 +210,19 @@ def test_a_label_differs_between_stages_and_says_nothing_about_secrets(tmp_path)
 
     subject_of(tmp_path, {"app": DB | {"environment": ["A=${STAGE:-}", "B=${PASSWORD:-}"]}})
     assert label("live", "hunter22") == label("live", "hunter33") != label("test", "hunter22")
+
+
+def test_a_label_says_nothing_about_a_private_value_but_one_of_0_5_0_stays(tmp_path):
+    def label(value, earlier=None):
+        options = InputOptions(variables={'env["PIN"]': value})
+        audit_input = read_audit_input([tmp_path / "stack.yml"], options)
+        return pin_of(replace(audit_input, earlier_labels=earlier or {})).label
+
+    subject_of(tmp_path, {"app": DB | {"environment": ["A=${PIN:-}"]}})
+    assert label("Tulip1") == label("Tulip2")
+    deployment = repr(([str(tmp_path / "stack.yml")], [("PIN", "Tulip1")]))
+    older = f"app-data-{sha256(deployment.encode()).hexdigest()[:4]}abcdef"
+    assert label("Tulip1", {"app": older}) == older
 
 
 def test_a_pin_is_tried_on_the_node_that_has_its_label_already(tmp_path):

@@ -131,6 +131,15 @@ def test_only_a_real_image_is_warned_of_a_placeholder(text, name):
     assert "placeholder" not in repr(list(check_container_support(scenario, ["x:1"])))
 
 
+def test_a_real_image_that_needs_the_config_of_a_saved_run_is_refused():
+    stack = "{services: {web: {image: 'x:1', configs: [c]}}, configs: {c: {file: app/key}}}"
+    text = f"simswarm: 1\nstack: {stack}\n"
+    assert not list_placeholder_warnings(load_for_live_run(text))
+    saved = load_for_live_run(format_locked_scenario(load_scenario(text)))
+    hints = [hint for code, _, _, hint in check_container_support(saved, []) if code == "E401"]
+    assert hints == ["a saved run has only its fingerprint; run the original scenario file instead"]
+
+
 def test_a_locked_scenario_has_placeholders():
     Path("app/a.yaml").write_text(f"{HEAD}stack: stack.yml\n")
     lock = format_locked_scenario(load_scenario("app/a.yaml"))

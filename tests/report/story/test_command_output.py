@@ -18,10 +18,10 @@ SCENARIO = """\
 simswarm: 1
 begin: converged
 cluster: {managers: 1, workers: 1}
-stack: {services: {web: {image: "web:1", deploy: {labels: {note: "a\\e[2Jb"}}}}}
+stack: {services: {web: {image: "web:1", deploy: {labels: {simswarm.accept.a: "a\\e[2Jb"}}}}}
 events:
   - {at: 1s, docker: node ls}
-  - {at: 2s, docker: "service inspect web --format '{{.Spec.Labels.note}}'"}
+  - {at: 2s, docker: "service inspect web --format '{{index .Spec.Labels `simswarm.accept.a`}}'"}
   - {at: 3s, docker: swarm join-token -q worker}
   - {at: 4s, scale: {web: 2}}
 """

@@ -16,7 +16,7 @@ from tools.fuzz.target import SCENARIO
 
 pytestmark = pytest.mark.slow
 
-DIGEST = "sha256:7daf2e7ffe210c815a744430eb02c0ff978969b8a4d67e29e951950167d59057"
+DIGEST = "sha256:c78a4181a56371af820a89dcffdc3c9e595f1bfdb83ef613108895284df0266b"
 STORY = Path(__file__).with_name("control-plane.txt")
 SMALL = """\
 simswarm: 1

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from enum import Enum
 from typing import NamedTuple, TypeAlias
 
-from simswarm.scenario.redaction import HIDDEN_PREFIX
+from simswarm.scenario.secret_key import HIDDEN_PREFIX
 from simswarm.scenario.unset_variables import PLACEHOLDER_PREFIX
 from simswarm.swarm.base.values import Labels
 
