@@ -11,8 +11,8 @@ from __future__ import annotations
 import argparse
 import re
 import shutil
-from contextlib import chdir, redirect_stdout
-from io import BytesIO, StringIO
+from contextlib import chdir
+from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -21,7 +21,6 @@ from PIL import Image
 from playwright.sync_api import ViewportSize, sync_playwright
 
 import simswarm
-from simswarm.cli.app import run as command
 from simswarm.files.userfiles import replace_atomically
 from simswarm.play.lessons import load_lesson
 from tests.browsers import NO_GPU
@@ -130,12 +129,7 @@ def main() -> None:
     argparse.ArgumentParser("python -m tools.pictures", description=__doc__).parse_args()
     with TemporaryDirectory() as folder, chdir(folder):
         write_examples(ROOT / "README.md", Path())
-        write_examples(ROOT / "docs" / "tutorial.md", Path())
         write_examples(ROOT / "docs" / "how-to" / "networks.md", Path())
-        # The command's advice is about a temporary file, and would mislead whoever builds the site.
-        with redirect_stdout(StringIO()):
-            command(["init", "stack.yml"])
-        save(render(simswarm.run("scenario.yaml").plot("requests").figure), "tutorial-requests.png")
         save(render(simswarm.run("rolling-update").plot("tasks").figure), "rolling-update.png")
         heartbeat = "cluster.dispatcher_heartbeat"
         table = simswarm.sweep("outage.yaml", seeds=10, grid={heartbeat: ["1s", "3s", "5s"]})

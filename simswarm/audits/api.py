@@ -57,7 +57,7 @@ def audit(
         lists what the audit assumed, and `unchecked` what it could not check.
         `decide_verdict(fail_on="outage", strict=False)` returns `"pass"`, `"fail"` or
         `"undecided"`. `to_json()` returns a dictionary with the keys `verdict`, `findings`,
-        `assumptions`, `unchecked`, `interrupted` and `runs`.
+        `assumptions`, `unchecked`, `interrupted`, `runs`, `sites` and `sites_with_fixes`.
 
     Raises:
         ScenarioError: A file is invalid or outside the project, or the swarm refuses the stack.

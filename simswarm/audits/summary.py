@@ -9,10 +9,18 @@ from collections.abc import Hashable, Iterable
 from dataclasses import dataclass
 from typing import Literal
 
+from simswarm.audits.fixes.safety import AFTER_PIN, UNSAFE
+from simswarm.audits.fixes.trials import Fix
 from simswarm.audits.report import Entry, Report, Threshold, Verdict, get_report_column
 from simswarm.audits.wording import describe_risk
+from simswarm.scenario.loading.write import format_flow_style
 from simswarm.swarm.base.words import join_names, plural
 
+Level = Literal["error", "warning"]
+_PIN = (
+    "pin it to the node that runs it now; on any other node it starts empty "
+    "(--fix prints the commands)"
+)
 _DOWNTIME_CHECKS = ("broken-release", "deploy-loses-requests", "patching", "single-replica")
 
 
@@ -21,7 +29,7 @@ class Group:
     """The findings of one check that have the same cause and status, worst first."""
 
     entries: tuple[Entry, ...]
-    level: Literal["error", "warning"]
+    level: Level
     """`error` if the findings fail the audit."""
 
     @property
@@ -34,6 +42,15 @@ class Group:
         """The sentence that says what can happen to the group's services."""
         names = join_names((entry.finding.service or "" for entry in self.entries), "or")
         return describe_entry(self.first, names)
+
+
+@dataclass(frozen=True)
+class Change:
+    """The findings of one check and risk that need the same step."""
+
+    entries: tuple[Entry, ...]
+    level: Level
+    step: str
 
 
 @dataclass(frozen=True)
@@ -50,12 +67,54 @@ class Summary:
     unchecked: int
     verdict: Verdict
 
-    def count(self, groups: Iterable[Group]) -> str:
-        """Count the groups that a report shows, as in `2 errors, 1 warning, 1 not checked`."""
-        levels = [group.level for group in groups]
+    @property
+    def changes(self) -> tuple[Change, ...]:
+        """The findings of `shown`, merged if they need the same change whatever their cause."""
+        merged: dict[tuple[Level, str, str, str], list[Entry]] = {}
+        for group in self.shown:
+            for entry in group.entries:
+                key = (
+                    group.level,
+                    entry.finding.check,
+                    describe_entry(entry, ""),
+                    describe_step(entry),
+                )
+                merged.setdefault(key, []).append(entry)
+        return tuple(Change(tuple(entries), key[0], key[3]) for key, entries in merged.items())
+
+    def count(self) -> str:
+        """Count the changes, as in `2 errors, 1 warning, 1 not checked`."""
+        levels = [change.level for change in self.changes]
         counts = f"{plural(levels.count('error'), 'error')}, "
         counts += plural(levels.count("warning"), "warning")
         return f"{counts}, {self.unchecked} not checked" if self.unchecked else counts
+
+
+def describe_step(entry: Entry) -> str:
+    """Return what to do about a finding, in one line that doesn't name its service."""
+    if entry.accepted:
+        return f"accepted: {entry.accepted}"
+    if not entry.is_new:
+        return "not new: the old version has this risk too"
+    if (fix := entry.fix) is not None:
+        return "; ".join(filter(None, (f"tested: {_describe_fix(fix)}", fix.needs)))
+    if (suggestion := entry.suggestion) is not None:
+        caution = f"; {UNSAFE}" if suggestion.endangers_data else ""
+        if suggestion.caveat:  # Its explanation and its settings would fill the screen.
+            return f"by hand: {suggestion.prerequisite}{caution} (-v has the details)"
+        keys = (f"{'.'.join(key)}: {format_flow_style(to)}" for key, to in suggestion.keys.items())
+        return f"by hand: {suggestion.prerequisite}; then set {', '.join(keys)}{caution}"
+    return f"{'by hand' if entry.is_actionable else 'no safe fix'}: {entry.advice}"
+
+
+def _describe_fix(fix: Fix) -> str:
+    if fix.changes.pins:
+        return _PIN
+    own = next(iter(fix.changes.override.values()))
+    keys = {key: own[key] for key in own if key != "deploy"}
+    keys |= {f"deploy.{key}": value for key, value in own.get("deploy", {}).items()}
+    text = "; ".join(f"{key}: {format_flow_style(value)}" for key, value in keys.items())
+    return f"set {text}, {AFTER_PIN}" if fix.needs_pin else f"set {text}"
 
 
 def describe_entry(entry: Entry, names: str) -> str:
@@ -92,7 +151,7 @@ def _is_tabulated(report: Report, entry: Entry) -> bool:
     return is_brief or not entry.is_actionable
 
 
-def _merge(entries: Iterable[Entry], level: Literal["error", "warning"]) -> tuple[Group, ...]:
+def _merge(entries: Iterable[Entry], level: Level) -> tuple[Group, ...]:
     groups: dict[Hashable, list[Entry]] = {}
     for entry in entries:
         finding = entry.finding

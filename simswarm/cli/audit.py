@@ -394,9 +394,8 @@ def _save_scenarios(report: Report, folder: Path) -> Path | None:
     """Save the scenario of each finding, and return their directory, or None if saving failed."""
     from simswarm.audits.output.saving import save_scenarios
 
-    scenarios = {entry.file_name: entry.finding.scenario for entry in report.entries}
     with OptionalOutput("the findings' scenarios; use --out DIR to choose another directory"):
-        return save_scenarios(scenarios, folder)
+        return save_scenarios(report.scenarios, folder)
     return None
 
 

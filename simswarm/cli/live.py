@@ -566,7 +566,7 @@ def _report_run(
 
     print_detail()
     show.print_impact(finished_run)
-    show.print_site_table(finished_run.result)
+    show.print_site_table(finished_run.result, finished_run.scenario)
     show.print_checks(finished_run)
     for name in (
         finished_run.result["live"].get("unchecked_invariants", ()) if state.verbose else ()

@@ -8,12 +8,11 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
-from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeAlias
 
 from simswarm.scenario.entry_points import Backends, list_entry_flows
 from simswarm.scenario.model import Flow, Scenario
-from simswarm.scenario.need_guesses import guess_needs
+from simswarm.scenario.need_guesses import GuessedNeeds, guess_needs
 from simswarm.scenario.programs.inference import CallEvidence, InferenceResult
 from simswarm.scenario.programs.nginx_lookups import list_doubtful_lookups
 from simswarm.scenario.programs.roles import suggests_sign_in
@@ -29,14 +28,14 @@ from simswarm.swarm.base.words import join_names
 
 RATE = "1/s"
 """The rate of each flow. Requests take most of a run's time, and more wouldn't change a verdict."""
+ListFlows: TypeAlias = Callable[[list[dict[str, Any]]], list[dict[str, Any]]]
 
 
 class FirstCalls(NamedTuple):
     """The requests of a starter scenario."""
 
     flows: Sequence[Mapping[str, Any]]
-    inferred: InferenceResult
-    """The flows and calls, including the guesses."""
+    needs: GuessedNeeds
     reasons: Mapping[str, Sequence[str]]
     """The services whose `calls` are written, each with the comments on them."""
     guessed_backends: Backends
@@ -44,6 +43,11 @@ class FirstCalls(NamedTuple):
     """The services that each caller is only guessed to need for every request."""
     doubts: Sequence[str]
     """A sentence for each service that is guessed to need another, or that may need one."""
+
+    @property
+    def inferred(self) -> InferenceResult:
+        """The flows and calls, including the guesses."""
+        return self.needs.inferred
 
     def is_route_guessed(self, flow: Flow) -> bool:
         """Return True if nothing shows that a flow's proxy has a route to its service."""
@@ -56,13 +60,19 @@ class FirstCalls(NamedTuple):
 
 
 def plan_first_calls(
-    scenario: Scenario, list_measured: Callable[[InferenceResult], Sequence[KnownService]]
+    scenario: Scenario,
+    services: Services,
+    list_measured: Callable[[InferenceResult], Sequence[KnownService]],
+    adapt_flows: ListFlows,
 ) -> FirstCalls:
-    """Return the flows and calls for the stacks of a scenario that has none.
+    """Return the flows and calls for the stacks of a scenario.
 
-    `list_measured` returns the services that get a limit on their downtime instead of a flow.
+    Args:
+        scenario: The scenario.
+        services: Its services.
+        list_measured: Returns the services that get a limit on their downtime instead of a flow.
+        adapt_flows: Returns the flows to use, given those that the stacks show.
     """
-    services = Services(scenario)
     reasons: defaultdict[str, list[str]] = defaultdict(list)
     callees: defaultdict[str, list[str]] = defaultdict(list)
     evidence = {}
@@ -72,7 +82,10 @@ def plan_first_calls(
             reasons[service.name] = [reason]
             callees[service.name] = guess_callees(service, services, scenario)
             evidence[service.name] = [CallEvidence(name, reason) for name in callees[service.name]]
-    list_flows = partial(_list_flows, scenario, services)
+
+    def list_flows(guessed: Backends) -> list[dict[str, Any]]:
+        return adapt_flows(_list_flows(scenario, services, guessed))
+
     backends, inferred = guess_routes(
         scenario, lambda guessed: list(map(Flow.model_validate, list_flows(guessed))), evidence
     )
@@ -97,7 +110,7 @@ def plan_first_calls(
         reasons[caller].append(doubt)
         doubts.append(f"{doubt}; check applications.{caller}.calls")
     written = {name: comments for name, comments in reasons.items() if comments}
-    return FirstCalls(list_flows(backends), needs.inferred, written, backends, callees, doubts)
+    return FirstCalls(list_flows(backends), needs, written, backends, callees, doubts)
 
 
 def _list_flows(scenario: Scenario, services: Services, guessed: Backends) -> list[dict[str, Any]]:

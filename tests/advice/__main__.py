@@ -4,7 +4,7 @@
     python -m tests.advice journeys [--stacks 30] [--first 0] [--out DIR]
 
 `referrals` follows the hints that name `audit`. A violation is printed with its scenario, which
-`simswarm run` accepts as it is. `journeys` goes from `simswarm init` to a pass for numbered stacks.
+`simswarm run` accepts as it is. `journeys` follows the audit's screen for numbered stacks.
 """
 
 from __future__ import annotations
@@ -12,13 +12,12 @@ from __future__ import annotations
 import argparse
 import json
 import sys
-import time
 from itertools import islice
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
-from tests.advice.journeys import MAX_RUNS, Journey, follow_hints, is_good_enough
+from tests.advice.journeys import follow_audit
 from tests.advice.obeying import obey_numbered_failures
 from tests.advice.referrals import follow_numbered_referrals
 from tests.advice.scenarios import generate_any_scenario, generate_stateless_release
@@ -40,7 +39,7 @@ def main() -> int:
     if options.kind == "journeys":
         with TemporaryDirectory() as temporary:
             numbers = range(options.first, options.first + options.stacks)
-            return count_passing_journeys(numbers, options.out or Path(temporary))
+            return count_surprises(numbers, options.out or Path(temporary))
     if options.kind == "referrals":
         return count_helpful_referrals(options.first, options.failures)
     failures = obey_numbered_failures(GENERATORS[options.kind], options.first)
@@ -67,34 +66,18 @@ def count_helpful_referrals(first: int, count: int) -> int:
     return 0 if helpful >= 0.9 * count else 1
 
 
-def count_passing_journeys(numbers: range, out: Path) -> int:
-    journeys = []
+def count_surprises(numbers: range, out: Path) -> int:
+    surprises = 0
     for number in numbers:
         directory = out / str(number)
         directory.mkdir(parents=True)
-        started = time.process_time()
-        journey = follow_hints(generate_stack(Random(number)), directory)
-        print(f"{number} ({time.process_time() - started:.0f} s) {describe(journey)}", flush=True)
-        for violation in journey.violations:
-            print(f"  {violation}", flush=True)
-        journeys.append(journey)
-    passes = sum(journey.failure is None for journey in journeys)
-    lucky = sum(journey.further_failure is not None for journey in journeys)
-    violations = sum(len(journey.violations) for journey in journeys)
-    print(
-        f"{passes} of {len(journeys)} pass within {MAX_RUNS} runs; {lucky} of them not with "
-        f"further seeds; {violations} violations"
-    )
-    return 0 if is_good_enough(journeys) and not violations else 1
-
-
-def describe(journey: Journey) -> str:
-    runs = f"run {journey.runs} (obeyed: {', '.join(journey.obeyed) or 'nothing'})"
-    if journey.failure:
-        return f"doesn't pass in {runs}: {journey.failure}"
-    if journey.further_failure:
-        return f"passes in {runs}, but not with a further seed: {journey.further_failure}"
-    return f"passes in {runs}"
+        journey = follow_audit(generate_stack(Random(number)), directory)
+        print(number, "announced:", sorted(journey.announced), flush=True)
+        for surprise in sorted(journey.surprises):
+            print(f"  not announced: {surprise}", flush=True)
+        surprises += len(journey.surprises)
+    print(f"{surprises} surprises in {len(numbers)} journeys")
+    return 1 if surprises else 0
 
 
 if __name__ == "__main__":

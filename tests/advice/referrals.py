@@ -13,9 +13,10 @@ from tempfile import TemporaryDirectory
 import simswarm
 from simswarm.audits.fixes.changes import Changes, deep_merge
 from simswarm.audits.report import Report
-from tests.advice.obeying import list_hints
 from tests.advice.scenarios import Scenario, generate_any_scenario, generate_lasting_failure
 
+_AFTER_LOSS_OF_NODE = {"single-replica", "single-node", "lost-requests"}
+"""The hints whose outages may have no fix. `journeys.py` checks that the audit announces those."""
 RESTORE_STEP = re.compile(r"restore it into a (?:named volume|volume at (\S+)) on a pinned node")
 
 
@@ -28,7 +29,9 @@ def follow_numbered_referrals(first: int = 0) -> Iterator[tuple[int, Scenario, b
         generate = generate_any_scenario if number % 3 == 2 else generate_lasting_failure
         scenario = generate(Random(number))
         run = simswarm.run(scenario)
-        if any("simswarm audit" in hint for hint in list_hints(run)):
+        hints = {remark.code: remark.message for remark in run.remarks if remark.effect == "hint"}
+        referring = {code for code, message in hints.items() if "simswarm audit" in message}
+        if referring - _AFTER_LOSS_OF_NODE or "pin-data" in hints:
             repaired = simswarm.run(obey_audit(scenario, audit(scenario)))
             yield number, scenario, bool(_list_failures(run) & _list_passes(repaired))
 

@@ -19,15 +19,11 @@ _NGINX_CONFIG = "server {\n  listen 80;\n  location / {\n    proxy_pass ${BACKEN
 
 
 class Stack(NamedTuple):
-    """A stack, and what only its owner knows about it."""
+    """A stack with the files that it needs."""
 
     compose: dict[str, Any]
     other_files: dict[str, str]
     """The text of each file to which the stack file refers, by its name."""
-    singletons: frozenset[str]
-    """The services of which two tasks can't safely run at once, as they run scheduled jobs."""
-    data_node: str
-    """The node on which the owner keeps data."""
 
 
 def generate_stack(random: Random) -> Stack:
@@ -39,11 +35,6 @@ def generate_stack(random: Random) -> Stack:
     services = {name: _generate_app(name, random) for name in names if name in ("web", "api")}
     if "worker" in names:
         services["worker"] = {"image": "shop/worker:1", "deploy": {"replicas": 1}}
-    singletons = frozenset(
-        name
-        for name, service in services.items()
-        if service["deploy"]["replicas"] == 1 and random.random() < 0.3
-    )
     urls = {}
     if "db" in names:
         services["db"], urls["DATABASE_URL"] = _generate_database(data_node, random)
@@ -69,7 +60,7 @@ def generate_stack(random: Random) -> Stack:
         services["proxy"] = _generate_nginx(random)
         compose["configs"] = {"site": {"file": "./site.conf"}}
         other_files["site.conf"] = _NGINX_CONFIG
-    return Stack(compose, other_files, singletons, data_node)
+    return Stack(compose, other_files)
 
 
 def _generate_app(name: str, random: Random) -> Service:

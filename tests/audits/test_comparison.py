@@ -111,7 +111,7 @@ def test_only_a_changed_acceptance_covers_a_loss_in_the_deploy(tmp_path, reason)
     summary = summarize(report)
     assert summary.verdict == ("fail" if reason == "never drained" else "pass")
     text = " ".join(TextReport(report, summary, None).format_body())
-    assert "this deploy starts db without its data" in text
+    assert "if you deploy this change, db can start without its data" in text
 
 
 @pytest.mark.slow

@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 import simswarm
+from simswarm.audits.experiments.kinds import Crash
 from simswarm.audits.experiments.probe import Probe
-from simswarm.audits.output.content import describe_cell
 from tests.audits.audited import diagnose, diagnosed, run_only, subject_of
 from tests.audits.checks.test_reachability import list_probes
 from tests.audits.probed import run_experiments, set_up
-from tests.audits.test_site_downtimes import TRAEFIK, W1, build_backend, pin, tabulate
+from tests.audits.sites import TRAEFIK, build_backend, pin, read_rows
 from tests.integration.traffic.deployments import build_proxy
 
 APP = {"image": "app:1"}
@@ -40,8 +40,8 @@ def test_a_deploy_takes_a_site_down_if_nginx_keeps_its_addresses(tmp_path, host,
     report = diagnosed(tmp_path, {"edge": build_proxy(tmp_path, [host]), "api": APP}, **SMALL)
     findings = list_findings(report, "deploy-loses-requests")
     assert any(finding.severity == "outage" for finding in findings) == is_kept
-    expected = "until you step in (edge keeps old addresses)" if is_kept else "3 s"
-    assert describe_cell(report, "api", "deploy") == expected
+    expected = "until you step in" if is_kept else "3 s"
+    assert read_rows(report)["api"].deploy == expected
 
 
 @pytest.mark.parametrize(
@@ -69,13 +69,16 @@ def test_guessed_routes_are_assumptions(tmp_path):
     assert any("assumed that edge passes requests to api" in line for line in report.caveats)
 
 
+@run_only(Crash)
 def test_a_site_is_down_with_its_forwardauth_service(tmp_path):
     labels = (
         "traefik.http.routers.admin.rule=Host(`admin.example`)",
         "traefik.http.routers.admin.middlewares=sso",
         "traefik.http.middlewares.sso.forwardauth.address=http://login:4181",
     )
-    services = {"edge": TRAEFIK, "admin": build_backend("admin", *labels), "login": pin(APP, "w1")}
-    report = tabulate(tmp_path, services, {W1: {"login": float("inf")}})
-    assert describe_cell(report, "admin", "node failure") == "until it returns (login on w1)"
+    edge = TRAEFIK | {"deploy": {"placement": {"constraints": ["node.role == manager"]}}}
+    services = {"edge": edge, "admin": build_backend("admin", *labels), "login": pin(APP, "w1")}
+    report = diagnosed(tmp_path, services)
+    row = read_rows(report)["admin"]
+    assert (row.loss, row.cause) == ("until it returns", "login is down")
     assert report.profiles["login"].route.path == ("edge", "login")

@@ -66,7 +66,7 @@ def test_only_a_task_that_can_leave_its_data_needs_a_pin_first(tmp_path, service
 def test_a_lost_quorum_is_not_called_the_only_cause_of_a_downtime(tmp_path):
     cluster = {"managers": 1, "workers": 1, **ONE_LARGE_NODE}
     report = diagnosed(tmp_path, {"app": FILES | {"deploy": LARGE}}, cluster=cluster)
-    lines = TextReport(report, summarize(report), None).format_body()
+    lines = TextReport(report, summarize(report), None, is_verbose=True).format_body()
     (line,) = (line for line in lines if line.startswith("Swarm can't move app"))
     assert "only" not in line
 

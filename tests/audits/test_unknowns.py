@@ -9,7 +9,6 @@ from simswarm.audits.experiments.kinds import Crash
 from simswarm.audits.experiments.probe import Probe
 from simswarm.audits.inputs.options import InputOptions
 from simswarm.audits.inputs.reading import read_audit_input
-from simswarm.audits.output.content import describe_cell
 from tests.audits.audited import diagnose, diagnosed, run_only
 from tests.audits.probed import run_experiments, set_up, with_baseline
 from tests.audits.test_proxy_routes import APP, SMALL, list_findings
@@ -35,9 +34,9 @@ def test_a_guess_is_in_the_table_and_changes_no_finding(tmp_path):
     assert [finding.message for finding in guessed.findings] == [
         finding.message for finding in declared.findings
     ]
-    (cause,) = guessed.effects["shop"]["node failure"].other_causes
-    assert (cause.service, cause.is_guess) == ("db", True)
-    assert "a guess" not in describe_cell(declared, "shop", "node failure")
+    causes = [turn["flows"]["shop"]["cause"]["service"] for turn in guessed.sites.turns]
+    assert (causes, guessed.sites.sites["shop"].guessed) == (["shop", "db"], ("db",))
+    assert declared.sites.sites["shop"].path == ("shop",)
     assert any("a guess: shop needs db" in caveat for caveat in guessed.caveats)
 
 

@@ -87,6 +87,14 @@ def test_the_first_line_has_the_given_name_of_the_stack(audit):
     assert audit("saas=web.yml")[1].startswith("Auditing saas=web.yml on a swarm of 1 manager")
 
 
+def test_an_audit_without_fixes_keeps_those_for_another_stack(audit):
+    audit("web.yml --fix fixes.yml")
+    fixes = Path("fixes.yml").read_text()
+    assert "failure_action" in fixes
+    assert audit("idle.yml --fix fixes.yml")[0] != 0
+    assert Path("fixes.yml").read_text() == fixes
+
+
 def test_an_override_without_fixes_says_so(audit):
     _, text = audit("web=web.yml idle=idle.yml --fix fixes.yml")
     assert "wrote fixes.idle.yml, without any fix" in text

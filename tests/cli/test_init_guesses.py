@@ -6,10 +6,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-import simswarm
 from simswarm.scenario.programs.inference import format_call, infer_applications
 from simswarm.scenario.programs.possible_needs import PossibleNeeds
-from tests.cli.first_scenarios import SCENARIO, init, list_flows
+from tests.cli.first_scenarios import init, list_flows
 from tests.integration.traffic.deployments import (
     APP,
     CONFIGS,
@@ -161,15 +160,3 @@ def test_no_limit_of_the_first_scenario_has_a_possible_need(services):
         if limit is not None and limit.service is not None:
             needs += finder.list_for_service(inferred.services.by_name[limit.service])
     assert [(need.caller.name, need.callee.name) for need in needs] == []
-
-
-@pytest.mark.slow
-def test_a_second_replica_is_offered_with_the_files_that_it_needs():
-    front = build_proxy(Path(), ["notes"])
-    front["volumes"].append("certificates:/etc/letsencrypt:ro")
-    init({"front": front, "notes": APP}, volumes={"certificates": {}})
-    settings = {"cluster": {"managers": 1, "workers": 2}, "events.0.crash": "running(front)"}
-    settings["stack.services.front.deploy.placement.constraints"] = ["node.role == worker"]
-    remarks = simswarm.run(SCENARIO, seed=1, set=settings).remarks
-    hints = " ".join(remark.message for remark in remarks if remark.code == "single-replica")
-    assert "front needs the files of ./edge.conf and the volume certificates" in hints

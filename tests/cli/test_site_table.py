@@ -47,8 +47,10 @@ def test_the_table_has_every_failed_request_in_the_column_of_its_outage():
     assert (first["nodes"], second["nodes"]) == (["w1"], ["w2"])
     assert first["at"] <= first["flows"]["shop"].pop("failed_at") < 25
     assert second["at"] <= second["flows"]["blog"].pop("failed_at") < 110
-    assert first["flows"]["shop"] == {"lost": shop, "accepted": 0, "verdict": None}
-    assert second["flows"]["blog"] == {"lost": blog, "accepted": 0, "verdict": "fail"}
+    for turn, site, lost, verdict in (first, "shop", shop, None), (second, "blog", blog, "fail"):
+        loss = turn["flows"][site]
+        assert (loss["lost"], loss["accepted"], loss["verdict"]) == (lost, 0, verdict)
+        assert loss["cause"] == {"kind": "down", "service": site, "text": f"{site} is down"}
     assert min(shop, blog) > 20
 
 
@@ -82,6 +84,31 @@ def test_a_failed_row_leaves_the_details_to_the_table_unless_verbose(tmp_path, m
     assert "1 of 2 outages failed" in capsys.readouterr().out
 
 
+def test_a_site_that_was_down_already_blames_the_outage_that_began_it(
+    tmp_path, monkeypatch, capsys
+):
+    monkeypatch.chdir(tmp_path)
+    event = {"id": "outage", "at": "5s", "crash": "each(workers)", "for": "20s"}
+    scenario = build([event], [limit("shop", "outage")], sites=["shop"])
+    scenario["stack"]["services"]["shop"]["deploy"]["restart_policy"] = {"condition": "none"}
+    (tmp_path / "s.yaml").write_text(yaml.safe_dump(scenario))
+    assert run(["run", "s.yaml", "--seed", "1"]) == 1
+    lines = [" ".join(line.split()) for line in capsys.readouterr().out.splitlines()]
+    assert "shop for good! still down!" in lines
+    assert any(re.match(r"FAIL shop.* without w1: ", line) for line in lines)
+
+
+def test_the_screen_has_the_host_names_that_the_constraints_use(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    stack = {"services": {"shop": pinned("alpha", 80), "blog": pinned("beta", 81)}}
+    (tmp_path / "stack.yml").write_text(yaml.safe_dump(stack))
+    assert run(["init", "stack.yml"]) == 0
+    run(["run", "scenario.yaml", "--seed", "1"])
+    screen = capsys.readouterr().out
+    assert re.search(r"seconds lost without +(alpha +beta|beta +alpha)\n", screen)
+    assert not re.search(r"\bw[12]\b", screen)
+
+
 def make_turn(node, lost):
     loss = {"lost": lost, "accepted": 0, "verdict": "fail" if lost > 12 else "pass"}
     return {
@@ -96,9 +123,9 @@ def make_turn(node, lost):
 
 def test_of_many_outages_the_short_table_has_the_worst_and_fits_the_width():
     turns = [make_turn(f"w{n}", lost=n) for n in range(30)]
-    short = list(format_site_table(turns, 50, is_complete=False))
+    short = list(format_site_table(turns, 50, str, is_complete=False))
     assert short[-1] == "! is over the limit; -v shows 18 milder outages"
     assert re.findall(r"w\d+", " ".join(short)) == [f"w{n}" for n in range(18, 30)]
-    complete = list(format_site_table(turns, 50, is_complete=True))
+    complete = list(format_site_table(turns, 50, str, is_complete=True))
     assert sum(line.count("!") for line in complete[:-1]) == 17
     assert max(map(len, complete)) <= 50

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from concurrent.futures import Executor, as_completed
+from concurrent.futures import Executor, Future, as_completed
 
 from simswarm.audits.experiments.observation import Job, Observation, observe
+from simswarm.audits.experiments.site_outages import SiteJob, SiteRun, measure_sites
 from simswarm.parallel.executor import get_job_result
 
 Progress = Callable[[int, int, str], None]
@@ -28,13 +29,33 @@ class JobRunner:
         """The result of each job that has finished, also after Ctrl-C."""
         self.phase = ""
         """The name of the audit's current phase, for the progress callback."""
+        self._site_runs: list[Future[SiteRun]] = []
+
+    @property
+    def finished(self) -> int:
+        """The number of runs that have finished."""
+        return len(self.observations) + sum(future.done() for future in self._site_runs)
 
     def run(self, jobs: Iterable[Job]) -> None:
         """Run the jobs that have no observation yet, and wait for them."""
         new = [job for job in dict.fromkeys(jobs) if job not in self.observations]
-        planned = len(self.observations) + len(new)
+        planned = len(self.observations) + len(new) + len(self._site_runs)
         futures = {self._pool.submit(observe, job): job for job in new}
         for future in as_completed(futures):
             self.observations[futures[future]] = get_job_result(future)
-            if self._progress is not None:
-                self._progress(len(self.observations), planned, self.phase)
+            self._report_progress(planned)
+
+    def start_site_run(self, job: SiteJob) -> Future[SiteRun]:
+        """Begin to measure the sites, beside the jobs that follow."""
+        self._site_runs.append(self._pool.submit(measure_sites, job))
+        return self._site_runs[-1]
+
+    def finish_site_run(self, future: Future[SiteRun]) -> SiteRun:
+        """Wait for the result of `start_site_run`."""
+        self.phase = "measuring the sites"
+        self._report_progress(len(self.observations) + len(self._site_runs))
+        return get_job_result(future)
+
+    def _report_progress(self, planned: int) -> None:
+        if self._progress is not None:
+            self._progress(self.finished, planned, self.phase)

@@ -40,9 +40,11 @@ from simswarm.audits.services.profiles import Profile
 from simswarm.scenario.loading.node_traits import host_ports
 from simswarm.scenario.loading.write import format_flow_style
 from simswarm.scenario.model.cluster import get_client_and_engine_versions
+from simswarm.scenario.programs.start_conditions import list_files_for_each_node
 from simswarm.scenario.programs.traefik.settings import mounts_docker_socket
 from simswarm.scenario.safe_changes import Risk, choose_start_period
 from simswarm.swarm.base.time import format_duration
+from simswarm.swarm.base.words import join_names
 from simswarm.swarm.model.specs import Resources, RestartCondition, RestartPolicy
 from simswarm.worlds.sim.machine.checks.mounts import NO_SOURCE_TEXT
 from simswarm.worlds.sim.machine.folders import Folders
@@ -54,6 +56,7 @@ _ADVICE = {
     "quorum": "move each quorum member's data to a separate node, then pin the member there",
     "moving-address": "pin it to the node that runs it now, or publish its port in ingress mode",
 }
+_FIXED_BY_REPLICA = ("single-replica", "patching")
 _OBSTACLE_ADVICE: dict[Obstacle, str] = {
     "failed-dependency": (
         "make that service survive the failure, or let this one keep running without it"
@@ -88,6 +91,7 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
         if _find_reader_probe(finding) is None  # A reader belongs on the writer's node.
     ]
     pins = {name: pin for pin in plan_node_pins(setup, losing) for name in pin.services}
+    moving = {finding.service for finding in findings if finding.check == "moving-address"}
     result = {}
     for finding in findings:
         if (reason := explain_limitation(setup, finding)) is not None:
@@ -95,6 +99,14 @@ def build_proposals(setup: Setup, findings: Sequence[Finding]) -> dict[Key, Prop
             continue
         if (advice := _find_advice(setup, finding)) is not None:
             result[finding.key] = Proposal(advice)
+            continue
+        if (
+            finding.service in moving
+            and finding.check in _FIXED_BY_REPLICA
+            and finding.severity == "blip"
+        ):
+            # A second replica would have another address, which clients don't know.
+            result[finding.key] = Proposal(_ADVICE["moving-address"])
             continue
         profile = setup.profiles[finding.service or ""]
         proposal = _propose_fix(setup, finding, profile, pins.get(profile.name))
@@ -225,7 +237,7 @@ def _withhold_if_version_is_too_old(setup: Setup, profile: Profile, proposal: Pr
     if suggestion is None:
         restarts = any(map(is_restart_triggering_key, keys))
         is_unsafe = restarts and not is_data_safe_during_restart(setup, profile)
-        suggestion = Suggestion(step, keys, UNSAFE if is_unsafe else "")
+        suggestion = Suggestion(step, keys, endangers_data=is_unsafe)
     else:
         suggestion = replace(suggestion, prerequisite=f"{step}, {suggestion.prerequisite}")
     return Proposal(f"{step}, then: {proposal.description}", suggestion=suggestion)
@@ -238,7 +250,9 @@ def _guard_against_restart(
     may_run_again = bool(proposal.keys or proposal.suggestion) and profile.may_run_once
     if any(map(is_restart_triggering_key, proposal.keys)):
         if gets_pin:
-            proposal = replace(proposal, description=f"{proposal.description}, {AFTER_PIN}")
+            proposal = replace(
+                proposal, description=f"{proposal.description}, {AFTER_PIN}", needs_pin=True
+            )
         elif not is_data_safe_during_restart(setup, profile, gets_stop_first=gets_stop_first):
             proposal = Proposal(f"{proposal.description}; {UNSAFE}")
         elif gets_stop_first:
@@ -394,12 +408,16 @@ def _propose_placement_fix(setup: Setup, finding: Finding, profile: Profile) -> 
         return Proposal(_advise_on_constraints(setup, profile))
     if profile.tasks > 1 or not profile.is_replicated:
         return Proposal("rebalance the tasks after maintenance: docker service update --force")
+    service = setup.services.by_name[profile.name]
+    files = list_files_for_each_node(service, setup.services, setup.audit_input.scenario)
+    needs = f"each node that may run it needs the files of {join_names(files)}" if files else ""
     match profile.safety.list_replica_risks(has_room=setup.audit_input.is_cluster_known):
         case []:
-            return Proposal("replicas: 2", {REPLICAS_KEY: 2}, ("one more task",))
+            return Proposal("replicas: 2", {REPLICAS_KEY: 2}, ("one more task",), needs=needs)
         case [Risk.DATA | Risk.UNKNOWN_STATE, *_]:
-            return Proposal(f"replicas: 2, {IF_STATELESS}")
+            advice = f"replicas: 2, {IF_STATELESS}"
         case [Risk.HOST_NETWORK, *_]:
-            return Proposal("replicas: 2 with max_replicas_per_node: 1, if two nodes are eligible")
+            advice = "replicas: 2 with max_replicas_per_node: 1, if two nodes are eligible"
         case _:
-            return Proposal(f"replicas: 2, {IF_CAPACITY}")
+            advice = f"replicas: 2, {IF_CAPACITY}"
+    return Proposal(f"{advice}; {needs}" if needs else advice)

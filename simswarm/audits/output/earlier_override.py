@@ -36,6 +36,20 @@ class EarlierOverride:
     """The node label to which each service is pinned."""
     stop_first_services: frozenset[str]
     """The services with `order: stop-first`."""
+    title: str
+    """The first line, which names the stack; empty if the file has no fix."""
+
+    def require_same_stack(self, text: str) -> None:
+        """Check that `text`, which has no fix, wouldn't erase the fixes for another stack.
+
+        Raises:
+            FailedPrecondition: It would.
+        """
+        if self.title and self.title != text.partition("\n")[0]:
+            raise FailedPrecondition(
+                f"refusing to overwrite {self.path}: it has the fixes for another stack, and this "
+                "audit has no fix to write"
+            )
 
     def require_data_protection_kept(self, audit_input: AuditInput, changes: Changes) -> None:
         """Check that the new override keeps each setting that the stack's data still needs.
@@ -94,4 +108,5 @@ def read_earlier_override(path: Path, stack: str = "") -> EarlierOverride:
         path,
         {name: pin[1] for name, keys in services.items() if (pin := _PIN.search(keys))},
         frozenset(name for name, keys in services.items() if "order: stop-first" in keys),
+        text.partition("\n")[0] if services else "",
     )

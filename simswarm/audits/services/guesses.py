@@ -7,6 +7,7 @@ from functools import partial
 from typing import NamedTuple
 
 from simswarm.audits.inputs.audit_input import AuditInput
+from simswarm.audits.services.sites import list_services
 from simswarm.scenario.entry_points import list_client_flows
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
@@ -44,10 +45,7 @@ class Guess(NamedTuple):
 def infer_with_guesses(audit_input: AuditInput) -> tuple[InferenceResult, dict[str, list[Guess]]]:
     """Return the flows and calls of a stack including the guesses, and those by service."""
     scenario = audit_input.scenario
-    services = Services(scenario)
-    # The scenario has placeholders instead of the variables.
-    for service in services:
-        service.empty_addresses += audit_input.missing.empty_addresses.get(service.name, ())
+    services = list_services(audit_input)
     calls = {
         service.name: guess
         for service in services

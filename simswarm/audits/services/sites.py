@@ -1,133 +1,110 @@
-"""Finds the sites of a stack: the services that clients address, and what their requests need."""
+"""Finds the sites of a stack with the plan that `init` uses, and describes their routes."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, replace
-from typing import TypeAlias
+from typing import Any, Literal, NamedTuple, TypeAlias
 
-from simswarm.scenario.entry_points import list_entry_flows
+from simswarm.audits.inputs.audit_input import AuditInput
+from simswarm.scenario.entry_points import add_flows_of_unseen_proxies
+from simswarm.scenario.first_calls import RATE
 from simswarm.scenario.model import Flow
-from simswarm.scenario.model.applications import Application
-from simswarm.scenario.need_guesses import GuessedNeeds
-from simswarm.scenario.programs.inference import InferenceResult, find_flow_targets
-from simswarm.scenario.programs.polling import Polling
-from simswarm.scenario.programs.services import KnownService
+from simswarm.scenario.model.traffic import list_flow_names
+from simswarm.scenario.programs.inference import InferenceResult
+from simswarm.scenario.programs.routes import list_labelled_routes
+from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.traefik.backends import Discovered
+from simswarm.scenario.site_plan import SitePlan
+from simswarm.swarm.base.time import Duration
 
-RequiredCalls: TypeAlias = Mapping[str, tuple[tuple[str, ...], ...]]
-"""The required calls of each service. A call lists the services of which one has to respond."""
-
-
-@dataclass(frozen=True)
-class Site:
-    """A service that clients address, with the routes of their requests."""
-
-    proxies: tuple[str, ...]
-    """The proxies that requests pass through. Their calls are for other sites."""
-    entries: tuple[str, ...]
-    """The service itself, followed by those that a proxy asks first, as with `forwardauth`."""
-    calls: RequiredCalls
-    polls: tuple[Polling, ...]
-    """The settings of the proxies that find a new task of the service only with a poll."""
-    guessed: tuple[str, ...] = ()
-    """The services that the site is only guessed to need."""
-
-    def list_required_services(self) -> list[str]:
-        """Return the services on the routes that have no alternative, including the site's own."""
-        required = dict.fromkeys(self.entries)
-        queue = list(required)
-        for caller in queue:
-            for callee, *alternatives in self.calls[caller]:
-                if not alternatives and callee not in required:
-                    required[callee] = None
-                    queue.append(callee)
-        return list(dict.fromkeys((*self.proxies, *required)))
+RouteOrigin: TypeAlias = Literal[
+    "its port", "host port", "labels", "config", "labels, no proxy", "your flow", "a guess"
+]
 
 
-def find_sites(inferred: InferenceResult, needs: GuessedNeeds) -> dict[str, Site]:
-    """Return the sites by the name of their service. A proxy is a site only behind another one.
+class Site(NamedTuple):
+    """The target of a flow of clients."""
 
-    `needs` has the calls of `inferred`, and further ones that are guessed.
-    """
-    known = _find_sites(inferred)
-    sites = _find_sites(needs.inferred) if needs.guesses else known
-    for name, site in sites.items():
-        certain = known[name].list_required_services()
-        guessed = (other for other in site.list_required_services() if other not in certain)
-        sites[name] = replace(site, guessed=tuple(guessed))
+    service: str | None
+    """None for a flow of the user that selects services by label."""
+    origin: RouteOrigin
+    path: tuple[str, ...]
+    """The services that its requests need, including alternatives."""
+    required: tuple[str, ...]
+    """Those without an alternative."""
+    guessed: tuple[str, ...]
+    """Those that are on the path only because of a guess."""
+    poll_interval: Duration
+    """The longest time until its proxy finds the task of a release; 0 if it needn't poll."""
+
+
+def list_services(audit_input: AuditInput) -> Services:
+    """Return the services with the addresses that are empty, although they have placeholders."""
+    services = Services(audit_input.scenario)
+    for service in services:
+        service.empty_addresses += audit_input.missing.empty_addresses.get(service.name, ())
+    return services
+
+
+def plan_sites(audit_input: AuditInput) -> SitePlan:
+    """Return the plan of `init`, with the user's own flows if the input has any."""
+    scenario = audit_input.scenario
+    services = list_services(audit_input)
+
+    def adapt_flows(flows: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        if scenario.traffic:
+            own = zip(list_flow_names(scenario.traffic), scenario.traffic, strict=True)
+            flows = [flow.model_dump(exclude_defaults=True) | {"name": name} for name, flow in own]
+        else:
+            flows = add_flows_of_unseen_proxies(flows, services, scenario)
+        return [{"name": flow["to"], **flow, "rate": RATE} for flow in flows]
+
+    return SitePlan(scenario, services, adapt_flows=adapt_flows)
+
+
+def list_needed_services(audit_input: AuditInput) -> frozenset[str]:
+    """Return the services whose outages the scenario of `init` limits."""
+    plan = plan_sites(audit_input)
+    inferred = plan.inferred
+    paths = [inferred.list_path(flow) for flow in inferred.flows]
+    others = [service.name for service in plan.list_servers_without_flow(inferred)]
+    return frozenset(others).union(*paths)
+
+
+def describe_sites(plan: SitePlan, audit_input: AuditInput) -> dict[str, Site]:
+    """Return the site of each flow of a plan, by the name of that flow."""
+    sites = {}
+    for flow in plan.inferred.flows:
+        path = plan.inferred.list_path(flow)
+        sites[flow.name or ""] = Site(
+            flow.service,
+            "your flow" if audit_input.scenario.traffic else _find_origin(plan, flow),
+            tuple(dict.fromkeys(path)),
+            tuple(plan.list_required_services(path)),
+            tuple(plan.calls.list_guessed_needs(path)),
+            _find_poll_interval(plan.inferred, flow),
+        )
     return sites
 
 
-def _find_sites(inferred: InferenceResult) -> dict[str, Site]:
-    services = inferred.services
-    known = (Flow.model_validate(flow) for flow in list_entry_flows(services, guessed={}))
-    routes = [flow for flow in known if flow.through is not None]
-    backends: dict[str, set[str]] = {}
-    for flow in (*routes, *inferred.flows):
-        if flow.through is not None:
-            names = (target.name for target in find_flow_targets(flow, services))
-            backends.setdefault(flow.through, set()).update(names)
-    flows: dict[str, list[Flow]] = {}
-    for flow in _list_flows_and_routes(inferred, routes):
-        for target in find_flow_targets(flow, services):
-            if target.name not in backends or flow.through not in (None, target.name):
-                flows.setdefault(target.name, []).append(flow)
-    calls = {
-        service.name: tuple(_list_required_calls(inferred, service, backends.get(service.name, ())))
-        for service in services
-    }
-    return {name: _build_site(inferred, name, flows[name], calls) for name in flows}
+def _find_origin(plan: SitePlan, flow: Flow) -> RouteOrigin:
+    if flow.through is None:
+        if flow.via == "vip":
+            return "labels, no proxy"
+        return "host port" if flow.via == "host" else "its port"
+    if plan.calls.is_route_guessed(flow):
+        return "a guess"
+    services = plan.inferred.services
+    labelled = list_labelled_routes(services.by_name[flow.through], services)
+    return "labels" if any(route.backend.name == flow.service for route in labelled) else "config"
 
 
-def _list_flows_and_routes(inferred: InferenceResult, routes: Collection[Flow]) -> Iterator[Flow]:
-    """Yield the flows, and the routes that the requests of a flow to a proxy take."""
-    for flow in inferred.flows:
-        yield flow
-        targets = [target.name for target in find_flow_targets(flow, inferred.services)]
-        yield from (route for route in routes if route.through in targets)
-
-
-def _list_required_calls(
-    inferred: InferenceResult, caller: KnownService, backends: Collection[str]
-) -> Iterator[tuple[str, ...]]:
-    """Yield a service's required calls, except to its backends: a proxy keeps serving the rest."""
-    for call in inferred.applications.get(caller.name, Application()).calls or ():
-        callees = dict.fromkeys(
-            callee.name
-            for name in call.names
-            for callee in inferred.services.resolve_from_caller(name, caller)
-        )
-        if callees and not call.optional and not any(name in backends for name in callees):
-            yield tuple(callees)
-
-
-def _build_site(
-    inferred: InferenceResult, name: str, flows: Collection[Flow], calls: RequiredCalls
-) -> Site:
-    proxies = tuple(dict.fromkeys(flow.through for flow in flows if flow.through is not None))
-    entries = (name, *(entry.name for flow in flows for entry in _list_guards(inferred, flow)))
-    polls = tuple(filter(None, (_find_polling(inferred, proxy, name) for proxy in proxies)))
-    return Site(proxies, tuple(dict.fromkeys(entries)), calls, polls)
-
-
-def _list_guards(inferred: InferenceResult, flow: Flow) -> Iterator[KnownService]:
-    """Yield the services without an alternative that a flow's proxy calls before the backend."""
-    site = inferred.find_site(flow)
-    if site is None or flow.through is None:
-        return
-    proxy = inferred.services.by_name[flow.through]
-    for call in (*site.own_calls, *site.guards):
-        if call.to is not None and not call.optional:
-            yield from inferred.services.resolve_from_caller(call.to, proxy)[:1]
-
-
-def _find_polling(inferred: InferenceResult, proxy: str, backend: str) -> Polling | None:
-    """Return the settings with which a proxy polls for a backend's tasks; None if it doesn't."""
-    poller = inferred.find_poller(proxy)
-    if poller is None:
-        return None
+def _find_poll_interval(inferred: InferenceResult, flow: Flow) -> Duration:
+    poller = inferred.find_poller(flow.through) if flow.through else None
+    backend = inferred.services.by_name.get(flow.service or "")
+    if poller is None or backend is None:
+        return 0
     polling = poller.configure(poller.service.spec)
-    treatment = polling.classify(inferred.services.by_name[backend].spec)
-    is_polled = isinstance(treatment, Discovered) and not treatment.uses_virtual_ip
-    return polling if is_polled else None
+    treatment = polling.classify(backend.spec)
+    uses_tasks = isinstance(treatment, Discovered) and not treatment.uses_virtual_ip
+    # The events of an update prompt a poll in a proxy that follows them.
+    return polling.interval if uses_tasks and polling.event_source is None else 0

@@ -5,6 +5,7 @@ that is not formed yet. Zones are assigned round-robin, separately for managers 
 become the label `zone`. As in Swarm, managers run tasks unless drained.
 """
 
+import re
 from collections.abc import Callable, Mapping
 from ipaddress import IPv4Network
 from typing import Annotated, Any, ClassVar, Literal, Self, TypeAlias
@@ -542,6 +543,15 @@ class Cluster(FrozenModel):
     def nodes_by_hostname(self) -> dict[str, str]:
         """A mapping from each explicitly configured host name to the name of its node."""
         return {node.hostname: name for name, node in self.nodes.items() if node.hostname}
+
+    def use_host_names(self, text: str) -> str:
+        """Return a report's text with the host name for each node that has one.
+
+        A node in the path of a setting, or in the name of a task, stays.
+        """
+        hosts = {node: host for host, node in self.nodes_by_hostname.items()}
+        pattern = r"(?<![\w./{-])[mw][0-9]+(?![\w/-]|\.\w)"
+        return re.sub(pattern, lambda found: hosts.get(found[0], found[0]), text) if hosts else text
 
     @property
     def availability(self) -> dict[str, Availability]:

@@ -59,6 +59,14 @@ def list_log_servers(spec: ServiceSpec) -> list[str]:
     return [host] if host else []
 
 
+def list_files_for_each_node(
+    service: KnownService, services: Services, scenario: Scenario
+) -> list[str]:
+    """Return what a further replica needs on its node, although the stack doesn't put it there."""
+    volumes = list_unwritten_volumes(service, services, scenario)
+    return [*list_bind_sources(service.spec, scenario), *(f"the volume {name}" for name in volumes)]
+
+
 def list_unwritten_volumes(
     service: KnownService, services: Services, scenario: Scenario
 ) -> list[str]:

@@ -54,6 +54,6 @@ def test_capacity_is_not_advised_for_a_host_port(tmp_path, service, mode, helps)
 @pytest.mark.slow
 def test_an_explicit_parallelism_is_not_blamed_on_a_default(tmp_path):
     report = audited(tmp_path, {"blog": BLOG}, audit=SHARED, cluster={"managers": 1, "workers": 0})
-    text = "\n".join(TextReport(report, summarize(report), None).format_body())
+    text = "\n".join(TextReport(report, summarize(report), None, is_verbose=True).format_body())
     assert "by default" not in text
     assert "parallelism: 0" in text

@@ -48,7 +48,7 @@ def test_declared_data_that_is_never_written_is_a_finding(tmp_path):
 def test_the_table_says_that_no_requests_were_sent(tmp_path):
     worker = {"image": "worker:1", "deploy": {"replicas": 2, "update_config": {"delay": "30s"}}}
     report = diagnosed(tmp_path, {"worker": worker}, cluster=ONE_NODE)
-    lines = list(TextReport(report, summarize(report), None).format_body())
+    lines = list(TextReport(report, summarize(report), None, is_verbose=True).format_body())
     assert "No requests were sent to worker, so a deploy may still fail some." in lines
     assert describe_cell(report, "worker", "deploy") == "keeps a task"
 

@@ -48,7 +48,12 @@ def test_the_verdict_and_its_scope_come_first_and_the_table_follows_the_findings
     body = render_body(report)
     assert body.index('class="badge fail"') < body.index("run your images") < body.index("<article")
     headings = re.findall(r"<h2>(.*?)</h2>", body)
-    assert headings == ["Findings", "Longest downtime", "Other downtimes", "Assumptions"]
+    assert headings == [
+        "Findings",
+        "Own downtime of each service",
+        "Other downtimes",
+        "Assumptions",
+    ]
 
 
 def test_every_finding_occurs_once_and_the_cells_link_to_findings(report):

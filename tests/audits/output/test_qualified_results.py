@@ -15,7 +15,9 @@ APP = {"image": "app:1", "ports": ["80:80"]}
 
 
 def format_body(report):
-    return list(TextReport(report, summarize(report), None, width=1000).format_body())
+    return list(
+        TextReport(report, summarize(report), None, width=1000, is_verbose=True).format_body()
+    )
 
 
 def test_a_cell_is_unknown_if_one_of_its_experiments_has_no_result(tmp_path):

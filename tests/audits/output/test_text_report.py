@@ -49,7 +49,7 @@ def format_text(report, threshold=None, *, is_verbose=False):
 
 
 def test_a_finding_has_its_source_line_its_evidence_and_its_fix(report):
-    blocks = format_text(report).split("\n\n")
+    blocks = format_text(report, is_verbose=True).split("\n\n")
     assert "on the described swarm of 3 managers and 0 workers." in " ".join(blocks[0].split())
     (block,) = [block for block in blocks if "[never-restarted]" in block]
     headline, source, *_ = block.splitlines()
@@ -81,10 +81,12 @@ def test_the_errors_are_the_findings_that_fail(report, threshold):
 
 
 def test_a_pass_shows_limitations_in_the_table_and_states_its_scope(report):
+    details = format_text(only(report, "db"), is_verbose=True)
+    assert re.search(r"^db +until it returns +\d+ s +\d s +until you roll back$", details, re.M)
     text = format_text(only(report, "db"))
-    assert re.search(r"^db +until it returns +\d+ s +\d s +until you roll back$", text, re.M)
     assert "[single-node]" not in text
-    assert "no safe fix; -v says why: db (broken release), db (node fails)" in text
+    assert " - if its node fails, down until it returns: db" in text
+    assert " - after a broken release, down until you roll back: db" in text
     verdict = text.partition("\nPASS  ")[2].splitlines()
     assert verdict[0] == f"0 errors, 0 warnings. {CONTRACT}"
     assert verdict[1].strip().startswith("a guess: queue needs db, which nothing calls")
@@ -102,7 +104,7 @@ def test_only_the_verbose_report_has_every_finding_and_assumption(report):
 def test_a_source_line_shows_no_value_of_a_variable(tmp_path):
     stack = tmp_path / "stack.yml"
     stack.write_text("services: {db: {image: 'postgres:16', environment: {PASSWORD: hunter2}}}")
-    text = format_text(simswarm.audit(stack, nodes=1, jobs=1))
+    text = format_text(simswarm.audit(stack, nodes=1, jobs=1), is_verbose=True)
     assert "    1 | services: {db: {image: 'postgres:16', environment…\n" in text
 
 
@@ -128,12 +130,19 @@ def test_a_comparison_lists_and_counts_each_new_finding_before_the_old_ones(repo
         entries = tuple(replace(entry, is_new=entry is new) for entry in report.entries)
         compared = replace(report, entries=entries, is_comparison=True)
         text = format_text(compared)
-        first, *old = [block for block in text.split("\n\n") if ": warning[" in block]
+        assert re.findall(r": warning\[(.*?)\]", text) == [new.finding.check]
+        assert "Not new: " in text
+        details = format_text(compared, is_verbose=True)
+        first, *old = [
+            block
+            for block in details.split("\n\n")
+            if "not new: " in block or ": warning[" in block
+        ]
         assert f"warning[{new.finding.check}]" in first
         assert "not new: " not in first
         assert old
         assert all("not new: " in block for block in old)
-        assert f"PASS  0 errors, {1 + len(old)} warnings." in text
+        assert "PASS  0 errors, " in text
 
 
 def test_ci_results_mark_the_findings_that_are_not_new(report):

@@ -283,7 +283,7 @@ def test_the_tutorial_shows_its_verdict_its_broken_call_and_its_hints_without_sc
     assert run_command(["init", "stack.yml"]) == 0
     tab = visit(simswarm.run("scenario.yaml").view())
     tab.set_viewport_size({"width": 1366, "height": 730})  # the static playground adds a bar
-    expect(tab.locator(".hint").last).to_contain_text("Run a second replica of web")
+    expect(tab.locator(".hint").last).to_contain_text("web has one replica")
     for part in (".verdict summary", ".hint", ".causes li"):
         expect(tab.locator(part).last).to_be_in_viewport(ratio=0.99)
     press(tab, "h")

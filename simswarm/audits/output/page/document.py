@@ -10,12 +10,13 @@ from pathlib import Path
 
 from simswarm.audits.output.page.replay import replay_finding
 from simswarm.audits.output.page.sections import Sections
-from simswarm.audits.output.page.table import get_anchor
-from simswarm.audits.report import Report
+from simswarm.audits.output.page.table import SITES_ANCHOR, get_anchor
+from simswarm.audits.report import SITES_FILE, Report
 from simswarm.audits.summary import Summary
 from simswarm.parallel.executor import get_job_result
 from simswarm.report.viewer import Page
 from simswarm.report.viewer.page import build_content_security_policy, render_html_head
+from simswarm.swarm.base.time import SECOND
 
 MAX_REPLAYS = 40
 """The number of findings whose runs the page contains. The others get a `simswarm view` command."""
@@ -31,6 +32,11 @@ def render_audit_page(
     """
     groups = (*summary.shown, *summary.tabulated)
     entries = [entry for group in groups for entry in group.entries][:MAX_REPLAYS]
+    sites = None
+    if report.sites is not None and report.sites.scenario:
+        path = None if folder is None else folder / SITES_FILE
+        at = round(next((turn["at"] for turn in report.sites.turns), 0) * SECOND)
+        sites = pool.submit(replay_finding, report.sites.scenario, at, path)
     jobs = {
         entry.finding.key: pool.submit(
             replay_finding,
@@ -41,7 +47,8 @@ def render_audit_page(
         for entry in entries
     }
     replays = {key: get_job_result(job) for key, job in jobs.items()}
-    runs = _pack_pages({get_anchor(entry): replays[entry.finding.key].html for entry in entries})
+    pages = {get_anchor(entry): replays[entry.finding.key].html for entry in entries}
+    runs = _pack_pages(pages | ({SITES_ANCHOR: get_job_result(sites).html} if sites else {}))
     script = _read_asset("page.js")
     style = _read_asset("page.css")
     policy = build_content_security_policy(script, style)

@@ -22,7 +22,7 @@ function unfold(hash) {
 for (const finding of document.querySelectorAll("details.finding")) {
   finding.addEventListener("toggle", () => loadRun(finding));
 }
-for (const link of document.querySelectorAll("td a")) {
+for (const link of document.querySelectorAll("table a")) {
   link.addEventListener("click", () => unfold(link.hash));
 }
 unfold(location.hash);

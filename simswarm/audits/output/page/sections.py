@@ -16,7 +16,12 @@ from simswarm.audits.output.content import (
 )
 from simswarm.audits.output.override_file import format_yaml_block
 from simswarm.audits.output.page.replay import Replay
-from simswarm.audits.output.page.table import get_anchor, render_table
+from simswarm.audits.output.page.table import (
+    SITES_ANCHOR,
+    get_anchor,
+    render_site_table,
+    render_table,
+)
 from simswarm.audits.report import Entry, Report
 from simswarm.audits.summary import Group, Summary
 from simswarm.audits.wording import describe_outcome
@@ -26,6 +31,7 @@ from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.swarm.base.time import SECOND
 
 _TABULATED = "These downtimes are brief, or no safe change to the stack file removes them."
+_NO_SCRIPT = "<noscript><p>Enable JavaScript to watch the run.</p></noscript>"
 _UNCHECKED = "The audit has no result for these parts of the stack."
 _ASSUMPTIONS = (
     f"To correct one, set its applications, images or audit key under {LOCKED} in the stack file."
@@ -48,6 +54,7 @@ class Sections:
         report = self.report
         summary = self.summary
         sections = (
+            render_site_table(report, self._render_site_run()),
             _render_section("Findings", "", map(self._render_group, summary.shown)),
             _render_section("Not checked", _UNCHECKED, [_render_list(report.unchecked)]),
             render_table(report, summary),
@@ -61,12 +68,22 @@ class Sections:
     def _render_header(self) -> str:
         report = self.report
         summary = self.summary
-        counts = f"{summary.count(summary.shown)}. {escape_html(CONTRACT)}"
+        counts = f"{summary.count()}. {escape_html(CONTRACT)}"
         scope = "".join(f"<p>{escape_html(text)}</p>" for text in describe_scope(report))
         return (
             f"<header><h1>Audit of {escape_html(report.name)}</h1>{scope}"
             f'<p class="verdict">{_render_badge(summary.verdict)} {counts}</p>'
             f"{_render_list(report.verdict_notes)}</header>"
+        )
+
+    def _render_site_run(self) -> str:
+        if self.report.sites is None or not self.report.sites.scenario:
+            return ""
+        return (
+            f'<details class="finding" id="{SITES_ANCHOR}"><summary>'
+            '<span class="message">one node at a time loses power</span> '
+            '<span class="facts"><span class="action">watch</span></span></summary>'
+            f"{_NO_SCRIPT}</details>"
         )
 
     def _render_group(self, group: Group) -> str:
@@ -91,7 +108,7 @@ class Sections:
         place = escape_html(f"{finding.place.file}:{finding.place.line}")
         if replay is not None:
             action = f"watch at {replay.opens_at / SECOND:.0f} s"
-            content = "<noscript><p>Enable JavaScript to watch the run.</p></noscript>"
+            content = _NO_SCRIPT
         else:
             action = "how to watch"
             command = "simswarm audit STACK --out DIR"
