@@ -18,6 +18,7 @@ The jobs are defined in `sweeps/job.py` and `hunt/search.py`.
 from __future__ import annotations
 
 import contextlib
+import gc
 import multiprocessing
 import os
 import signal
@@ -256,6 +257,7 @@ def _init_worker() -> None:
     # Ctrl-C reaches every process of a terminal; only the first one handles it
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    gc.freeze()  # The imported modules are no garbage, and each collection would visit them.
     threading.Thread(target=_exit_with_parent, daemon=True).start()
 
 

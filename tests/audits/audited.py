@@ -63,18 +63,14 @@ def diagnose(audit_input: AuditInput, against: AuditInput | None = None) -> Repo
     """Audit a stack without the trials of its fixes, which would double the time.
 
     The report has every finding, and the advice for those that no override can fix. It never has a
-    fix or an override, so it can't show that one is withheld. Nor does it repeat a release with
-    other start-up times, which only adds a remark to its finding.
+    fix or an override, so it can't show that one is withheld.
     """
 
     def keep_only_advice(runner, setup, results, proposals):
         advice = {key: proposal for key, proposal in proposals.items() if not proposal.keys}
         return try_proposals(runner, setup, results, advice)
 
-    with (
-        patch("simswarm.audits.auditor.try_proposals", keep_only_advice),
-        patch("simswarm.audits.rounds.START_TIMES", ()),
-    ):
+    with patch("simswarm.audits.auditor.try_proposals", keep_only_advice):
         return Auditor(InProcess()).audit(audit_input, against)
 
 

@@ -78,7 +78,8 @@ def test_an_experiment_without_its_fault_has_no_result(
 
 def test_an_exit_must_find_its_container(tmp_path):
     job = build_job(set_up(tmp_path), TaskExit("web"))
-    result = observe(replace(job, scenario=job.scenario.replace("web.1", "web.2")))
+    job.scenario["events"][0]["container"]["target"] = "web.2"
+    result = observe(job)
     assert (result.is_conclusive, "web.2" in result.incomplete_reason) == (False, True)
 
 

@@ -46,8 +46,8 @@ class CheckedResultBuilder(ResultBuilder):
         super().__init__(parts)
         self._checks = checks
 
-    def _decide_expectations(self) -> list[ExpectationResult]:
-        results = super()._decide_expectations()
+    def decide_expectations(self) -> list[ExpectationResult]:
+        results = super().decide_expectations()
         return results + self._checks.build_undecided_results(self._stepper.end)
 
     def _build_result(

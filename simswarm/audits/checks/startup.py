@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from simswarm.audits.checks.context import Context
 from simswarm.audits.experiments.observation import FAULT, Effect
+from simswarm.audits.experiments.planning import is_too_slow_for_health_check
 from simswarm.audits.experiments.weakness import (
     CONSTRAINTS_KEY,
     ServiceImpact,
@@ -116,9 +117,9 @@ def check_slow_release(
 
 def check_slow_start(context: Context, profile: Profile, listen: Duration) -> Weakness | None:
     """Return a weakness if the health check fails a task that listens only after `listen`."""
-    limit, _ = predict_first_health_result(profile.spec.task.container.health, None)
-    if not profile.has_health_check or listen <= limit:
+    if not is_too_slow_for_health_check(profile, listen):
         return None
+    limit, _ = predict_first_health_result(profile.spec.task.container.health, None)
     assumption = f"start-up can take {format_seconds(listen / SECOND)}"
     return Weakness(
         "slow-start",

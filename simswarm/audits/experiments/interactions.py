@@ -9,7 +9,7 @@ Invariant: when in doubt, a service is included. Leaving it out could hide a fin
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from simswarm.audits.experiments.observation import Observation
@@ -51,6 +51,11 @@ class Interactions:
                 involved.add(name)
                 queue += self._list_neighbors(self.profiles[name])
         return frozenset(involved)
+
+    def find_involved_in_flow(self, flow: Flow, path: Sequence[str]) -> frozenset[str]:
+        """Return the same for all services on a flow's path, and for those that provide routes."""
+        names = (*path, *self._list_route_providers(flow, path))
+        return frozenset(other for name in names for other in self.find_involved(name))
 
     def may_lack_capacity(self, service: str, baseline: Observation | None) -> bool:
         """Return True if reservations may delay or block an update of a service.
@@ -104,6 +109,10 @@ class Interactions:
         for settings in route.applications.values():
             for call in Application.model_validate(settings).calls or ():
                 yield from self._resolve(call.names)
+        yield from self._list_route_providers(flow, route.path[:-1])
+
+    def _list_route_providers(self, flow: Flow, callers: Iterable[str]) -> Iterator[str]:
+        """Yield the services from which the callers on a flow's path learn their routes."""
         if flow.through is not None:
             # Traefik has a middleware only while the service that defines it runs.
             everyone = [profile.spec for profile in self.profiles.values()]
@@ -111,7 +120,7 @@ class Interactions:
                 yield from list_contributors(self.profiles[name].spec, everyone)
         # A proxy may discover its backends through a service that has the Docker socket.
         socket_proxies = self.services.socket_proxies
-        for name in route.path[:-1]:
+        for name in callers:
             mentions = find_service_references(self.profiles[name].spec, self.services)
             yield from self._resolve(socket_proxies & {mention.host for mention in mentions})
 

@@ -61,9 +61,8 @@ def plan_sites(audit_input: AuditInput) -> SitePlan:
     return SitePlan(scenario, services, adapt_flows=adapt_flows)
 
 
-def list_needed_services(audit_input: AuditInput) -> frozenset[str]:
+def list_needed_services(plan: SitePlan) -> frozenset[str]:
     """Return the services whose outages the scenario of `init` limits."""
-    plan = plan_sites(audit_input)
     inferred = plan.inferred
     paths = [inferred.list_path(flow) for flow in inferred.flows]
     others = [service.name for service in plan.list_servers_without_flow(inferred)]

@@ -75,7 +75,6 @@ def test_every_check_has_a_section_with_its_experiment_an_example_and_a_fix():
 def test_the_example_of_a_check_has_its_finding(check, tmp_path, monkeypatch):
     # Testing the fixes would double the time.
     monkeypatch.setattr("simswarm.audits.auditor.build_proposals", lambda *_: {})
-    monkeypatch.setattr("simswarm.audits.rounds.START_TIMES", ())  # They only add a remark.
     stack, *others = re.findall(r"```yaml\n(.*?)```", SECTIONS[check], re.DOTALL)
     (tmp_path / "stack.yml").write_text(stack)
     on = None

@@ -18,7 +18,7 @@ from simswarm.audits.inputs.reading import read_audit_input
 from simswarm.audits.report import summarize_effects
 from simswarm.audits.services.profiles import build_profiles
 from simswarm.runner.runner import ScenarioRunner
-from simswarm.scenario.loading.load import load_locked
+from simswarm.scenario.loading.load import load_data
 from tests.audits.audited import InProcess, audited, subject_of
 from tools.benchmarks.audit import STACKS
 
@@ -38,7 +38,7 @@ def with_baseline(setup):
 
 def list_running(setup, experiment):
     """Return the services in the experiment's scenario, which must be valid."""
-    return {spec.name for spec in load_locked(build_job(setup, experiment).scenario).services}
+    return {spec.name for spec in load_data(build_job(setup, experiment).scenario).services}
 
 
 def test_a_release_runs_the_services_on_its_route(tmp_path):
