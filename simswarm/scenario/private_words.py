@@ -94,7 +94,7 @@ _PUBLIC_FORMS = (_OPERATOR, _FLAG, _NUMBER, _DURATION, _PATH, _FILE, _DOMAIN)
 
 @dataclass(slots=True)
 class Vocabulary:
-    """What a scenario says about the words of its texts."""
+    """The words to which a scenario gives a meaning."""
 
     names: set[str] = field(default_factory=set)
     """The lowercase words of the strings that Swarm interprets, such as names and images."""

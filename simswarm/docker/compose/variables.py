@@ -233,7 +233,7 @@ class Segment(NamedTuple):
     """Literal text of a stack file's string, or one reference to a variable."""
 
     text: str
-    """What it becomes when it is interpolated."""
+    """The interpolated text."""
     variable: str = ""
     source: str = ""
     """The reference as it is written."""

@@ -661,6 +661,17 @@ def test_a_cell_of_an_audit_opens_the_run_of_its_finding_at_the_damage(visit, tm
     assert tab.evaluate("document.documentElement.scrollWidth") <= 360
 
 
+def test_a_site_of_an_audit_opens_the_run_behind_its_row(visit, tmp_path):
+    web = {"image": "web:1", "ports": ["80:80"]}
+    report = audited(tmp_path, {"web": web}, cluster={"managers": 1, "workers": 1})
+    tab = visit(render_audit_page(report, summarize(report), tmp_path, InProcess()))
+    assert_accessible(tab)
+    tab.locator("#site-table tbody a").click()
+    expect(tab.frame_locator("iframe").locator(".sites")).to_contain_text("web is down")
+    tab.set_viewport_size({"width": 360, "height": 700})
+    assert tab.evaluate("document.documentElement.scrollWidth") <= 360
+
+
 def test_a_long_run_shows_minutes_and_a_forced_cluster_has_a_quorum(visit):
     run = simswarm.run("""\
 simswarm: 1
@@ -811,8 +822,11 @@ def test_a_cell_of_the_site_table_leads_to_its_outage(visit):
     run = run_shop(BLIP, CRASH, max_downtime="12s")
     tab = open_on_laptop(visit, run.view(), "#t=0")
     cells = tab.locator(".sites tr > *").all_inner_texts()
-    lines = format_site_table(run.result["turns"], 200, is_complete=True)
-    assert cells == [cell for line in lines for cell in re.split(" {2,}", line)]
+    lines = list(format_site_table(run.result["turns"], 200, str, is_complete=True))
+    rows = tab.locator(".sites tr").count()
+    assert cells == [cell for line in lines[:rows] for cell in re.split(" {2,}", line)]
+    assert lines[rows:]
+    assert all(cause in tab.inner_text(".sites") for cause in lines[rows:])
     tab.locator(".sites button").last.click()
     assert 30 <= read_clock(tab) < 40
     assert tab.evaluate(IS_IN_VIEW, ".broken .mark")
