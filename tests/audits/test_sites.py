@@ -143,6 +143,21 @@ def test_a_site_that_never_works_gets_the_reason(tmp_path):
     assert "listens on port 80, not on 443" in " ".join(format_screen(report).split())
 
 
+@pytest.mark.parametrize("absent", ["shop", "db"])
+@run_only(Crash)
+def test_a_site_is_down_if_a_service_that_it_needs_never_starts(tmp_path, absent):
+    services = {"shop": calling("db", ports=["80:80"]), "db": DB}
+    services[absent] = pin(services[absent], "nowhere")
+    row = read_rows(diagnosed(tmp_path, services, **SMALL))["shop"]
+    assert (row.loss, row.cause) == ("always down", f"{absent} doesn't start")
+
+
+def test_what_remains_includes_every_service_that_the_fixes_pin(tmp_path):
+    database = DB | {"image": "postgres:16", "volumes": ["data:/var/lib/postgresql/data"]}
+    screen = format_screen(audited(tmp_path, {"db": database}, **SMALL))
+    assert "down until it returns: db" in screen
+
+
 @run_only(Crash)
 def test_a_run_without_a_result_changes_no_verdict(tmp_path, monkeypatch):
     def give_up(*_):

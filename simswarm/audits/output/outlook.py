@@ -38,7 +38,8 @@ def list_remaining_outages(report: Report, summary: Summary) -> Iterator[str]:
         if entry.finding.severity != "blip"
     ]
     # One cause in an outage may hide another, which the findings still show.
-    for name in _select_services(unsafe, *COLUMNS[:2]):
+    pinned = [name for pin in report.changes.pins for name in pin.services]
+    for name in (*_select_services(unsafe, *COLUMNS[:2]), *pinned):
         sites_by_length[_UNTIL_RETURN].setdefault(name, [])
     for name in _list_single_replicas(report):
         if name not in sites_by_length[_UNTIL_RETURN] and _list_dependent_sites(report, name):
@@ -55,11 +56,9 @@ def list_remaining_outages(report: Report, summary: Summary) -> Iterator[str]:
 
 
 def _list_single_replicas(report: Report) -> list[str]:
-    """Return the services whose only task can still move with the fixes."""
-    pinned = {name for pin in report.changes.pins for name in pin.services}
+    """Return the services that have only one task, also with the fixes."""
     findings = (entry.finding for entry in report.entries if not (entry.fix and entry.fix.holds))
-    names = (finding.service or "" for finding in findings if finding.check == "single-replica")
-    return [name for name in names if name not in pinned]
+    return [finding.service or "" for finding in findings if finding.check == "single-replica"]
 
 
 def _list_dependent_sites(report: Report, service: str) -> list[str]:
