@@ -52,6 +52,8 @@ _LITERAL = re.compile(
     r"""|(?P<literal>"(?:\\.|[^"\\])*"|`[^`]*`|\w+)"""
 )
 """A token of a template's action. What isn't a name there is treated like any other text."""
+_ESCAPE = re.compile(r"\\(?:u\w{4}|.)")
+"""An escape in a template's string. Swarm refuses the template if half of one is replaced."""
 _PLACEHOLDER = re.compile(rf"{PLACEHOLDER_PREFIX}[a-z0-9-]+")
 _ASSIGNED = re.compile(
     r"(?<![\w.-])(?P<name>[\w.-]+)"
@@ -181,6 +183,7 @@ class _Marks:
 def _find_template_syntax(text: str) -> Iterator[Span]:
     """Yield the parts of a template's actions that aren't literal text."""
     for action in _ACTION.finditer(text):
+        yield from (found.span() for found in _ESCAPE.finditer(text, *action.span()))
         start = action.start()
         for token in _LITERAL.finditer(text, *action.span()):
             if token["literal"]:

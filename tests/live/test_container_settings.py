@@ -313,7 +313,7 @@ LABEL = '{{index .Service.Labels "x"}}'
         ("tmpfs", f"size={LABEL}", True),  # harmless until an update changes the label
         ("tmpfs", 'size=1m{{printf "%c" 44}}bind', True),
         ("tmpfs", "uid={{.Task.Slot}},size={{.Node.Hostname}}", True),
-        ("tmpfs", 'size={{.Task.Slot | printf "%s\\x2cbind"}}', True),
+        ("tmpfs", 'size={{.Task.Slot | printf "%s\\u002cbind"}}', True),
         (LABEL, "size=1m", True),
         ("tmpfs", "size=1m,uid=100{{ .Task.Slot }}", False),
     ],

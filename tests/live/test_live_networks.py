@@ -13,7 +13,7 @@ from simswarm.live.runner import LiveRunner
 from simswarm.live.session import start_swarm
 from simswarm.live.supervisor.state import StateFolder
 from simswarm.live.supervisor.takedown import take_down
-from simswarm.scenario.loading.load import load_scenario
+from simswarm.scenario.loading.load import read_scenario
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from simswarm.swarm.wire.control import RemoveService
 
@@ -88,7 +88,8 @@ def twice(url: str) -> str:
 @pytest.fixture
 def swarm(machine, engine, images, tmp_path) -> Iterator[Swarm]:
     text = SCENARIO.replace("IMAGE", f'"{images["web"]}"').replace("SERVE", SERVE)
-    scenario, folder = load_scenario(text), StateFolder("overlay", tmp_path)
+    reading, _ = read_scenario(text, {}, keep_secrets=True)  # as `live run` does
+    scenario, folder = reading.scenario, StateFolder("overlay", tmp_path)
     try:
         world = start_swarm(folder, scenario, LiveOptions())
         try:

@@ -211,6 +211,17 @@ def test_generated_stacks_whose_names_suggest_secrets(tmp_path_factory, generate
     assert assert_same_inference(Path(folder / "s.yaml"), {})
 
 
+@pytest.mark.parametrize("escape", [r"\u002c", r"\n", r"\\", r"\""])
+def test_a_template_stays_valid_if_a_private_word_has_an_escape(escape):
+    web = {"image": "web:1", "environment": {"A": f'{{{{printf "Xy7{escape}Zq9"}}}}'}}
+    lock = format_locked_scenario(
+        simswarm.load_scenario({"simswarm": 1, "stack": {"services": {"web": web}}})
+    )
+    assert "Xy7" not in lock
+    assert "Zq9" not in lock
+    assert format_locked_scenario(load_locked(lock)) == lock
+
+
 def test_a_site_fails_without_a_guard_whose_label_is_named_like_a_secret():
     edge = {
         "image": "lucaslorentz/caddy-docker-proxy:2.9",
