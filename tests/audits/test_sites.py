@@ -113,6 +113,15 @@ def test_advice_that_no_finding_has_is_in_the_detailed_report(shared_labels):
 
 
 @run_only(Crash)
+def test_caddy_is_told_to_use_virtual_ips(tmp_path):
+    caddy = pin(TRAEFIK, "m1") | {"image": "lucaslorentz/caddy-docker-proxy:2.10", "command": []}
+    labels = {"caddy": "shop.example", "caddy.reverse_proxy": "{{upstreams 80}}"}
+    services = {"edge": caddy, "shop": APP | {"deploy": {"replicas": 2, "labels": labels}}}
+    screen = format_screen(diagnosed(tmp_path, services, **SMALL))
+    assert " - edge: CADDY_DOCKER_PROXY_SERVICE_TASKS=false" in screen
+
+
+@run_only(Crash)
 def test_a_loss_that_lasts_is_blamed_on_what_it_waits_for(tmp_path):
     services = {"shop": calling("db", ports=["80:80"]), "db": pin(DB, "m1")}
     row = read_rows(diagnosed(tmp_path, services, cluster={"managers": 3, "workers": 0}))["shop"]

@@ -9,7 +9,6 @@ import pytest
 from simswarm.audits.experiments.kinds import Patch
 from simswarm.audits.experiments.observation import observe
 from simswarm.audits.experiments.scenarios import build_job
-from simswarm.scenario.loading.write import format_scenario_data
 from tests.audits.probed import TWO_NODES, set_up, with_baseline
 
 pytestmark = pytest.mark.slow
@@ -32,7 +31,7 @@ def test_maintenance_that_spares_a_service_is_repeated_and_then_not_checked(
             {"name": "cache is up", "availability": {"service": "cache", "max_downtime": "0s"}}
         ],
     }
-    job = replace(build_job(setup, Patch()), scenario=format_scenario_data(scenario))
+    job = replace(build_job(setup, Patch()), scenario=scenario)
     observation = observe(job)
     reason = "no node was drained while it ran a task of cache" if is_missed else ""
     assert (observation.incomplete_reason, observation.seed) == (reason, 3 if is_missed else 1)

@@ -180,9 +180,10 @@ def test_a_server_has_the_settings_of_its_controller() -> None:
 
 
 @pytest.mark.slow
-def test_the_hint_names_the_setting_that_helps() -> None:
+def test_the_hint_names_the_stale_list_and_virtual_ips_help() -> None:
     hints = str(play(load(build(web("w1")))).result)
-    assert f"{TASKS}=false" in hints
+    assert "Caddy uses a stopped or lost task" in hints
+    assert "simswarm audit" in hints
     assert "lbswarm" not in hints
     assert count_failures(build(web("w1"), {"environment": {TASKS: "false"}})) <= 1
 
