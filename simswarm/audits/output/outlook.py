@@ -80,10 +80,9 @@ def _describe_cured_sites(report: Report) -> Iterator[str]:
     if after.gap and not before.gap:
         yield f"the failures of nodes weren't measured with these changes: {after.gap}"
     served = {name for turn in after.turns for name in turn["flows"]}
-    cured = (served & dict(_list_large_losses(before)).keys()) - dict(
-        _list_large_losses(after)
-    ).keys()
-    if cured:
+    was_losing = {name for name, _ in _list_large_losses(before)}
+    is_losing = {name for name, _ in _list_large_losses(after)}
+    if cured := (served & was_losing) - is_losing:
         verb = "loses" if len(cured) == 1 else "lose"
         yield f"if a node fails, {join_names(sorted(cured))} {verb} at most {MAX_LOST_SECONDS} s"
 

@@ -14,7 +14,7 @@ from simswarm.audits.output.ci_outcomes import build_ci_outcomes
 from simswarm.audits.output.content import CONTRACT
 from simswarm.audits.output.text_report import TextReport
 from simswarm.audits.report import Threshold
-from simswarm.audits.summary import summarize
+from simswarm.audits.summary import describe_entry, summarize
 from simswarm.files.yamltext import Document
 from tests.audits.audited import audited
 
@@ -142,7 +142,10 @@ def test_a_comparison_lists_and_counts_each_new_finding_before_the_old_ones(repo
         assert "not new: " not in first
         assert old
         assert all("not new: " in block for block in old)
-        assert "PASS  0 errors, " in text
+        shown = [entry for group in summarize(compared).shown for entry in group.entries]
+        assert f"Not new: {len(shown) - 1} findings" in text
+        risks = {(entry.finding.check, describe_entry(entry, ""), entry.is_new) for entry in shown}
+        assert all(f"PASS  0 errors, {len(risks)} warnings." in own for own in (text, details))
 
 
 def test_ci_results_mark_the_findings_that_are_not_new(report):
