@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from heapq import merge
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 
 from simswarm import __version__
 from simswarm.check.history import Operation
@@ -27,6 +27,7 @@ from simswarm.hunt.mutants import planted
 from simswarm.hunt.planfile import Finding, locate_faults, scenario_to_finding, write
 from simswarm.hunt.raft.missed_faults import explain_late_fault
 from simswarm.hunt.raft.operator import fold_requests
+from simswarm.hunt.raft.replays import describe_replays
 from simswarm.hunt.raft.run import (
     NOT_RECOVERABLE,
     PASSED,
@@ -37,11 +38,12 @@ from simswarm.hunt.raft.run import (
     Outcome,
     play,
 )
+from simswarm.hunt.raft.transcript import build_transcript
 from simswarm.hunt.raft.user_invariant import InvariantFunction
 from simswarm.report.story.lines import Line
 from simswarm.report.viewer import Recording
-from simswarm.report.viewer.narrative import Transcript, find_last_decisive_steps, narrate
-from simswarm.report.viewer.raft_trace import extract_raft_steps
+from simswarm.report.viewer.narrative import narrate
+from simswarm.report.viewer.raft_trace import describe_fault
 from simswarm.runner.results import schema
 from simswarm.runner.results.result import (
     CARD,
@@ -73,7 +75,8 @@ VERDICTS: dict[str, Verdict] = {
     UNCHECKED: "undecided",
 }
 MAX_STORY_LINES = 15
-"""The number of the story's last lines in the report of a failed test."""
+"""The number of the story's last lines in the report of a failed test, besides its faults."""
+_GAP = "  …"
 
 
 class HuntRun(Run):
@@ -152,22 +155,30 @@ class HuntRun(Run):
         return HuntRun(scenario, self.finding, outcome, wall_seconds, self._checks)
 
     def _story_lines(self) -> list[Line]:
-        """Return the lines of the story, including the operator's requests."""
+        """Return the lines of the story, including the operator's requests and the replays."""
         # A request comes before its effects, which may have the same time.
-        return list(merge(self._tell_requests(), super()._story_lines(), key=attrgetter("t")))
+        return list(
+            merge(self._tell_untraced_faults(), super()._story_lines(), key=attrgetter("t"))
+        )
 
-    def _tell_requests(self) -> list[Line]:
+    def _tell_untraced_faults(self) -> list[Line]:
         # The operator repeats a request within about one election timeout.
         max_gap = 2 * self.finding.plan.max_election_timeout * MILLISECOND
-        folded = fold_requests(self.outcome.requests, max_gap)
-        return [Line(t, text, digits=3) for t, text in folded]
+        requests = fold_requests(self.outcome.requests, max_gap)
+        sentences = merge(requests, describe_replays(self.outcome.replays), key=itemgetter(0))
+        return [Line(t, text, digits=3) for t, text in sentences]
 
     def describe_failure(self) -> list[str]:
-        """Return the end of the story, the last steps, and the state in which the run ended."""
-        story = self.story()
-        if len(story) > MAX_STORY_LINES:
-            story = ["…", *story[-MAX_STORY_LINES:]]
-        lines = ["what happened", *(f"  {line}" for line in story)] if story else []
+        """Return the story's faults and its end, the last steps, and the final state."""
+        fault_times = {line.t for line in self._tell_untraced_faults()}
+        fault_times |= {record.t_ns for record in self._records if describe_fault(record)}
+        story = self._story_lines()
+        lines = ["what happened"] if story else []
+        for number, line in enumerate(story):
+            if line.t in fault_times or number >= len(story) - MAX_STORY_LINES:
+                lines.append(f"  {line.time}  {line.text}")
+            elif lines[-1] != _GAP:
+                lines.append(_GAP)
         return lines + self.describe_last_state()
 
     def describe_last_state(self, *, is_brief: bool = True) -> list[str]:
@@ -177,17 +188,13 @@ class HuntRun(Run):
             is_brief: False to add the earlier steps that may explain the violation.
         """
         outcome = self.outcome
-        state = outcome.last_state
-        recording = self._recording()
         heading = "last steps of the Raft members" if is_brief else "steps of the Raft members"
-        if not recording.has_raft_steps:
+        if not self._recording().has_raft_steps:
             heading = "the messages can't be shown, because a second run of the scenario differs"
-        steps = extract_raft_steps(recording.records)
-        highlights = find_last_decisive_steps(steps)
-        transcript = Transcript(steps, state.details, highlights, final_states=state.members)
+        transcript = build_transcript(self._fully_traced)
         lines = [heading, *narrate(transcript, outcome.entry, outcome.values, is_brief=is_brief)]
-        if state.response is not None:
-            lines.append(f"last response to a client: {state.response}")
+        if outcome.last_state.response is not None:
+            lines.append(f"last response to a client: {outcome.last_state.response}")
         return lines
 
     def lock(self) -> str:

@@ -227,7 +227,9 @@ def test_a_vote_that_waited_for_its_write_when_its_member_crashed_was_never_cast
     ballots.count_or_defer_vote("m1", Ballot(3, 1, 7), 0)
     ballots.on_crash("m1")
     ballots.on_write_completed("m1", 7)
-    assert not ballots.get_voters(3, 1)
+    ballots.count_or_defer_vote("m1", Ballot(3, 2, 8), 8)
+    with pytest.raises(InvariantViolated, match="m1 voted for m2 and for m3"):
+        ballots.count_or_defer_vote("m1", Ballot(3, 3, 8), 8)
 
 
 def test_an_election_with_one_vote_of_three_is_detected():

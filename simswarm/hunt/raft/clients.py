@@ -141,7 +141,7 @@ class Client:
         clients = self._clients
         assert command is not None, "received a response without a pending command"
         assert request is not None
-        clients.last_exchange = Exchange(clients.world.now, self._target, request, response)
+        clients.exchanges.append(Exchange(clients.world.now, self._target, request, response))
         if type(response) is Done:
             if request.op == OPEN:
                 assert isinstance(response.output, int)
@@ -223,7 +223,7 @@ class Clients:
         self.history: list[Operation] = []
         self.open: dict[int, tuple[Command, int]] = {}
         """Each client's pending command, with its start time."""
-        self.last_exchange: Exchange | None = None
+        self.exchanges: list[Exchange] = []
         self.timeout = plan.max_election_timeout * MILLISECOND
         self.pause = plan.tick * MILLISECOND
         self.closing = False

@@ -9,11 +9,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from simswarm.hunt.raft.clients import Clients, Exchange
-from simswarm.hunt.raft.kv_state_machine import APPEND, WRITE, Done, Expired, Redirect
+from simswarm.hunt.raft.kv_state_machine import APPEND, WRITE
 from simswarm.hunt.raft.node import HuntNode
 from simswarm.hunt.raft.plan import member_name
-from simswarm.report.padding import omit_padding
-from simswarm.report.sentences import truncate_to_one_line
+from simswarm.hunt.raft.responses import describe_response
 from simswarm.report.viewer.steps import DOWN, NodeState
 from simswarm.swarm.raft import Raft, Role
 from simswarm.swarm.wire.summaries import summarize_membership
@@ -45,8 +44,8 @@ def capture_last_state(world: SimulatedWorld, clients: Clients) -> LastState:
             details[name] = tuple(_describe_member(raft))
         elif host.boot_number:
             members[name] = NodeState(DOWN)
-    exchange = clients.last_exchange
-    return LastState(members, details, None if exchange is None else _describe_exchange(exchange))
+    response = _describe_exchange(clients.exchanges[-1]) if clients.exchanges else None
+    return LastState(members, details, response)
 
 
 def _describe_member(raft: Raft) -> Iterator[str]:
@@ -66,19 +65,7 @@ def _describe_member(raft: Raft) -> Iterator[str]:
 
 
 def _describe_exchange(exchange: Exchange) -> str:
-    match exchange.response:
-        case Done(index=index) if exchange.command.op in (WRITE, APPEND):
-            result = f"succeeded at index {index}"
-        case Done(output=output, index=index):
-            value = truncate_to_one_line(omit_padding(repr(output)))
-            result = f"succeeded at index {index} with {value}"
-        case Redirect(leader=""):
-            result = "was refused, no leader is known"
-        case Redirect(leader=leader):
-            result = f"was refused, the leader is {leader}"
-        case Expired():
-            result = "was refused, the session has expired"
-        case _:
-            result = "timed out, or the member was down"
-    request = f"{exchange.command.op} {exchange.command.key}".rstrip()
+    command = exchange.command
+    result = describe_response(exchange.response, has_output=command.op not in (WRITE, APPEND))
+    request = f"{command.op} {command.key}".rstrip()
     return f"at {exchange.t / 1e9:.3f}s, '{request}' to {exchange.member} {result}"

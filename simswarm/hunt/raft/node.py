@@ -33,6 +33,7 @@ from simswarm.hunt.raft.kv_state_machine import (
     frame_to_entry_data,
 )
 from simswarm.hunt.raft.plan import Change, Plan, raft_id
+from simswarm.hunt.raft.witness import Witness
 from simswarm.hunt.register_commands import Command, decode_command
 from simswarm.swarm.base.effects import (
     Call,
@@ -57,6 +58,7 @@ from simswarm.swarm.raft import (
     EntryKind,
     RaftConfig,
     RaftMessage,
+    RawNode,
     ReadState,
     Role,
     SoftState,
@@ -122,8 +124,11 @@ class HuntNode:
         *,
         pre_vote: bool = False,
         operator_requests: OperatorRequests | None = None,
+        node_type: type[RawNode] = RawNode,
+        witness: Witness | None = None,
     ) -> None:
         self.config = config
+        self._witness = witness
         self._operator_requests = operator_requests or OperatorRequests()
         self._out = out
         self.registers = KVStateMachine(plan.session_life)
@@ -146,7 +151,9 @@ class HuntNode:
         self._transfer_term = 0
         """The term of the last election that this member started because a leader told it to."""
         settings = _build_settings(plan, config, pre_vote=pre_vote)
-        self.consensus = Consensus(settings, disk, out, entropy, state_machine=self, owner=self)
+        self.consensus = Consensus(
+            settings, disk, out, entropy, state_machine=self, owner=self, node_type=node_type
+        )
         self.raw = self.consensus.raw
         self.wal = self.consensus.wal
 
@@ -173,6 +180,8 @@ class HuntNode:
     def step(self, input: Input, now: Now) -> list[Effect]:
         """Handle one input, and return the resulting effects."""
         self._out.now = now
+        if self._witness is not None:
+            self._witness.begin_step(self.config.name, self.raw.raft, input)
         if self.applied or self.served or self.restored:
             self.applied = []
             self.served = []
@@ -196,6 +205,8 @@ class HuntNode:
             self._out.halt("asked to stop")
         consensus.process_ready()
         effects = self._out.drain()
+        if self._witness is not None:
+            self._witness.end_step(effects)
         consensus.check_invariants()
         return effects
 
@@ -372,8 +383,12 @@ class HaltedMember:
 class MemberBooter:
     """A factory that creates a Raft member whenever the simulator starts or restarts it."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(
+        self, plan: Plan, node_type: type[RawNode] = RawNode, witness: Witness | None = None
+    ) -> None:
         self._plan = plan
+        self._node_type = node_type
+        self._witness = witness
         self._boots: dict[str, int] = {}
         self.operator_requests = OperatorRequests()
         self.damaged: dict[str, None] = {}
@@ -383,6 +398,8 @@ class MemberBooter:
         self, config: NodeConfig, disk: Mapping[str, bytes], entropy: Entropy, now: Now
     ) -> tuple[HuntNode | HaltedMember, list[Effect]]:
         """Start a member from its disk contents; return the member and its startup effects."""
+        if self._witness is not None:
+            self._witness.on_boot()
         out = Outbox(codec.encode, now)
         plan = self._plan
         name = config.name
@@ -397,6 +414,8 @@ class MemberBooter:
                 entropy,
                 pre_vote=pre_vote,
                 operator_requests=self.operator_requests,
+                node_type=self._node_type,
+                witness=self._witness,
             )
         except StorageCorrupt as error:
             if name not in self.damaged:

@@ -1,37 +1,25 @@
 """Test oracles that check Raft's invariants after every step of every member.
 
 The rules that every run checks come from `simswarm/check/raft/` (`safety`, `durability`,
-`rules`). This module adds the checks that need a hunt's reference state machine, or its
-guarantee that no member returns without its disk:
+`rules`), and those for a single step of one member from `steps/`. This module adds the checks that
+need a hunt's reference state machine, or its guarantee that no member returns without its disk:
 
     terms never decrease                 also across crashes
     durable data is read back            after a crash or a deletion          disk_checks.py
-    only voters start elections          non-voters only respond to vote requests
-    elected by a majority                of both halves of a joint configuration
     only elected leaders are followed    each in its own term
     commits need a current-term entry    a leader serves no read before it has committed one
     entries come from leaders            a member writes only entries that the term's leader had
     durable index is correct             entries that a member considers durable are on its disk
     follower progress is correct         entries that a leader considers replicated equal its own
-    members follow the leader they hear  candidates, too                      member_checks.py
-    live leaders keep their followers    a vote request doesn't disrupt them
-    pre-votes are answered               also those of a smaller term
-    elections follow a pre-vote          that a quorum has granted
-    election timeouts start elections    on members that hear no leader
-    leaders commit what a quorum stores  in the step that tells them          leader_checks.py
-    leaders step down for a reason       a later term, their removal, or a silent quorum; the last
-                                         one also obliges them
     applied entries match the log        on every member
     exactly once                         a numbered command takes effect once
     members agree on the configuration   after the same entry
-    one membership change at a time      proposed after an entry of the leader's term is committed
     quorums overlap                      those of the election and of the committed configuration
     snapshots match the log              registers, sessions, membership, term
-    snapshots retain later entries       if the member already has the snapshot's last entry
     a lease is exclusive                 no member was elected in a later term, in simulated time
     every read is answered               or fails; no member forgets one
     no conflict with committed entries   between a member and its leader
-    few probes per term                  while a leader looks for the end of a common log
+    few probes per term                  a leader skips whole terms            probe_checks.py
     no endless loop                      steps and pending messages are bounded
 
 Responses to clients are checked in `clients.py`, and recovery in `recovery.py`. The first violation
@@ -48,22 +36,23 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from simswarm.check.raft.ballots import VoteTracker
 from simswarm.check.raft.durability import DurableBeforeAcknowledged
-from simswarm.check.raft.rules import RaftRules, format_config, is_quorum, quorums_overlap
-from simswarm.check.raft.safety import EntryHeader, RaftSafety, decode_record_headers
-from simswarm.hunt.raft.disk_checks import DiskChecker
-from simswarm.hunt.raft.leader_checks import LEADER_RULES, LeaderChecker
-from simswarm.hunt.raft.member_checks import (
-    MEMBER_RULES,
-    ElectionTimeoutChecker,
-    MemberState,
-    ProbeChecker,
+from simswarm.check.raft.rules import (
+    RaftRules,
+    TrackedMember,
+    format_config,
+    quorums_overlap,
 )
+from simswarm.check.raft.safety import EntryHeader, RaftSafety, TrackedLog, decode_record_headers
+from simswarm.hunt.raft.disk_checks import DiskChecker
 from simswarm.hunt.raft.node import HuntNode
-from simswarm.hunt.raft.plan import Plan, raft_id
+from simswarm.hunt.raft.plan import Plan
+from simswarm.hunt.raft.probe_checks import ProbeChecker
 from simswarm.hunt.raft.reference import ReferenceModel
+from simswarm.hunt.raft.steps.checked_node import CheckedNode
 from simswarm.hunt.raft.violations import Checks, raise_violation, violated
 from simswarm.hunt.raft.watchdog import CHECK_EVERY, StepAndEventLimit
 from simswarm.swarm.base.effects import (
@@ -72,14 +61,23 @@ from simswarm.swarm.base.effects import (
     Effect,
     Input,
     Send,
-    TimerFired,
     Write,
     WriteMode,
     Written,
 )
 from simswarm.swarm.base.trace.consensus import RaftRoleChanged
 from simswarm.swarm.base.trace.record import TraceRecord
-from simswarm.swarm.raft import Entry, EntryKind, RequestVote, RequestVoteReply, Role, reads
+from simswarm.swarm.raft import (
+    Entry,
+    EntryKind,
+    Log,
+    Membership,
+    Raft,
+    RequestVote,
+    RequestVoteReply,
+    Role,
+    reads,
+)
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.messages import NO_LEADER, AppendEntriesReply, HardState
 from simswarm.swarm.raftmember.group import decode_snapshot_content
@@ -92,8 +90,6 @@ from simswarm.worlds.sim.world import SimulatedWorld
 VOTE_REQUEST, VOTE, ACKNOWLEDGEMENT = tags(RequestVote, RequestVoteReply, AppendEntriesReply)
 _RULES = (
     "durable data is read back",
-    "only voters start elections",
-    "elected by a majority",
     "only elected leaders are followed",
     "commits need a current-term entry",
     "entries come from leaders",
@@ -102,15 +98,34 @@ _RULES = (
     "applied entries match the log",
     "exactly once",
     "members agree on the configuration",
-    "one membership change at a time",
     "quorums overlap",
     "snapshots match the log",
-    "snapshots retain later entries",
     "a lease is exclusive",
     "every read is answered",
     "no conflict with committed entries",
+    "few probes per term",
     "no endless loop",
 )
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class MemberState:
+    """A member's state after its last step, kept to detect what the next step changes."""
+
+    name: str
+    node: HuntNode = field(init=False)
+    checked: CheckedNode = field(init=False)
+    raft: Raft = field(init=False)
+    log: Log = field(init=False)
+    followed: TrackedLog = field(init=False)
+    member: TrackedMember = field(init=False)
+    led: int = 0
+    """The term in which the member was the leader after its last step, or 0 if it wasn't."""
+    transferee: int = 0
+    config: Membership = field(init=False)
+    snapshot: object = None
+    kept: int = 0
+    """The number of log entries that were durable when the member last crashed."""
 
 
 class Oracles:
@@ -127,7 +142,7 @@ class Oracles:
         initial_members = range(1, plan.members + 1)
         has_snapshots = plan.snapshot_every > 0
         self.reference = ReferenceModel(initial_members, plan.session_life, snapshots=has_snapshots)
-        checks = self._checks = Checks(*_RULES, *MEMBER_RULES, *LEADER_RULES)
+        checks = self._checks = Checks(*_RULES)
         self._require = checks.require
         self._work_limit = StepAndEventLimit(plan, world, checks)
         self._steps = 0
@@ -136,12 +151,9 @@ class Oracles:
         self._leases = plan.reads == "lease"
         self._probes = ProbeChecker(checks)
         self._disks = DiskChecker(plan, checks)
-        self._states = {
-            name: MemberState(
-                name, ElectionTimeoutChecker(name, checks), LeaderChecker(name, checks)
-            )
-            for name in plan.machines
-        }
+        self._states = {name: MemberState(name) for name in plan.machines}
+        self._checked_nodes: list[CheckedNode] = []
+        """The node of each start of a member."""
         self._joint_term = 0
         """The term of the entry that began the last joint configuration."""
         self._commit_term = 0
@@ -165,6 +177,8 @@ class Oracles:
         counts = Counter({invariant.name: invariant.checked for invariant in self._invariants})
         counts["terms never decrease"] = self.ballots.compared
         counts.update(self._checks.counts)
+        for node in self._checked_nodes:
+            counts.update(node.count_checks())
         return dict(counts)
 
     def count(self, event_name: str) -> None:
@@ -181,14 +195,15 @@ class Oracles:
             return
         state = self._states[host.name]
         raft = node.raw.raft
+        assert isinstance(node.raw, CheckedNode), "the oracles need members that check their steps"
         state.node = node
+        state.checked = node.raw
+        self._checked_nodes.append(node.raw)
         state.raft = raft
         state.log = raft.log
-        state.led = state.pending = 0
+        state.led = 0
         state.config = raft.membership
         state.snapshot = None
-        state.election.on_boot(raft)
-        state.leadership.on_boot()
         state.followed = self.safety.on_boot(host.name, node.consensus.recovered)
         self.durability.on_boot(host.name, node.consensus.recovered)
         if state.kept:
@@ -203,6 +218,8 @@ class Oracles:
             self.count("torn tail cut")
         state.member = self.rules.on_boot(host.name, raft, 0)
         self._check_member_after_step(state, effects)
+        if state.checked.violation is not None:
+            raise state.checked.violation
 
     def on_step(self, host: Host, input: Input, effects: list[Effect]) -> None:
         """Check the invariants after a member has handled an input, before its I/O is performed."""
@@ -225,8 +242,7 @@ class Oracles:
             newest = self._newest
             text = "{} holds a lease for term {}, but term {} already has a leader"
             self._require("a lease is exclusive", led >= newest, text, state.name, led, newest)
-        state.election.check(state.raft, input, tag, effects)
-        self._check_member_after_step(state, effects, input)
+        self._check_member_after_step(state, effects)
         if tag == ACKNOWLEDGEMENT and state.led and type(input) is Deliver:
             self._check_follower_progress(state, input)
             self._probes.check(state.name, state.raft, self._states[input.source].raft.id)
@@ -234,8 +250,9 @@ class Oracles:
             forgotten = state.node.find_dropped_read()
             text = "{} dropped read {}, for which a client is still waiting"
             self._require("every read is answered", not forgotten, text, state.name, forgotten)
-        # Last, because a wrong match index is the cause, and a missing commit only its symptom.
-        state.leadership.check(state.raft, input, tag)
+        # Last, because harm that shows in the same step says more than the rule that it breaks.
+        if state.checked.violation is not None:
+            raise state.checked.violation
 
     def on_record(self, record: TraceRecord) -> None:
         """Increment the election counter if the trace record reports a new leader."""
@@ -254,16 +271,12 @@ class Oracles:
 
     # ── one step ─────────────────────────────────────────────────────────────────────────────
 
-    def _check_member_after_step(
-        self, state: MemberState, effects: list[Effect], input: Input | None = None
-    ) -> None:
+    def _check_member_after_step(self, state: MemberState, effects: list[Effect]) -> None:
         raft = state.raft
         node = state.node
         name = state.name
         if effects:
             self._on_effects(state, effects)
-            if type(input) is TimerFired and not raft.is_voter:
-                self._check_election_timer(state, effects)
         error = raft.fatal_error
         self._require("no conflict with committed entries", not error, "{}: {}", name, error)
         leads = raft.role is Role.LEADER
@@ -294,8 +307,6 @@ class Oracles:
     def _on_leader(self, state: MemberState) -> None:
         raft = state.raft
         self._ends[raft.term] = state.log.last_index
-        if raft.pending_change != state.pending:
-            self._check_proposed_membership_change(state)
         if raft.transferee != state.transferee:
             if state.transferee and state.led == raft.term:
                 self.count("transfer abandoned")
@@ -342,15 +353,6 @@ class Oracles:
             rule = "entries come from leaders"
             self._require(rule, holds, text, state.name, entry.index, term, entry=entry.index)
 
-    def _check_election_timer(self, state: MemberState, effects: list[Effect]) -> None:
-        """Check that a non-voting member doesn't start an election when its timer expires."""
-        asks = any(
-            type(effect) is Send and peek_tag(effect.frame) == VOTE_REQUEST for effect in effects
-        )
-        text = "{} started an election, but is not a voter in {}"
-        config = format_config(state.raft.membership)
-        self._require("only voters start elections", not asks, text, state.name, config)
-
     def _check_durable_index(self, state: MemberState) -> None:
         believed = state.raft.log.persisted
         durable = self.durability.get_durable_index(state.name)
@@ -393,12 +395,6 @@ class Oracles:
                 self.count("transfer done")
                 other.transferee = 0
         state.transferee = 0
-        voters = [raft_id(name) for name in self.ballots.get_voters(raft.term, raft.id)]
-        # The leader's own vote counts before it is durable: no message reveals it until then.
-        holds = is_quorum(config, [raft.id, *voters])
-        names = ", ".join(f"m{voter}" for voter in sorted({raft.id, *voters}))
-        text = "{} leads term {} with only the votes of {}"
-        self._require("elected by a majority", holds, text, state.name, raft.term, names)
         if raft.term < self._config_term:
             return  # Delayed votes have elected it, but a later term has deposed it already.
         committed = self.reference.config
@@ -503,11 +499,6 @@ class Oracles:
         assert snapshot is not None, "expected the Raft member to have a snapshot"
         index = snapshot.index
         reference = self.reference
-        if state.node.wal.is_deferring and index <= self.safety.committed:
-            has_entry = self.safety.has_committed_prefix(state.name, index)
-            text = "{} already has entry {}, but discards its log for a snapshot at that index"
-            rule = "snapshots retain later entries"
-            self._require(rule, not has_entry, text, state.name, index, entry=index)
         if index > reference.index:
             return  # the snapshot is checked later, when it is installed
         self.count("snapshot made")
@@ -537,23 +528,6 @@ class Oracles:
             format_config(expected),
         )
         self._require(rule, raft.membership == expected, text, *values, entry=raft.log.applied)
-
-    def _check_proposed_membership_change(self, state: MemberState) -> None:
-        """Check the preconditions of a membership change, if the leader has just proposed one."""
-        raft = state.raft
-        log = state.raft.log
-        index = raft.pending_change
-        state.pending = raft.pending_change
-        if not log.compacted_index < index <= log.last_index or log.term_at(index) != raft.term:
-            return
-        if log.entry(index).kind is not EntryKind.CONFIG:
-            return
-        rule = "one membership change at a time"
-        text = "{} proposed a membership change at index {} before it had {}"
-        holds = log.term_at(log.committed) == raft.term
-        self._require(rule, holds, text, state.name, index, "committed an entry of its own term")
-        is_pending = index - 1 > log.applied and log.has_config(log.applied, index - 1)
-        self._require(rule, not is_pending, text, state.name, index, "applied the previous change")
 
     def _check_served_reads(self, state: MemberState) -> None:
         raft = state.raft

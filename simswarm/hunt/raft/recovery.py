@@ -455,7 +455,7 @@ class Probe:
 
     def _on_reply(self, member: str, response: object) -> None:
         """Record a successful response, or schedule a retry."""
-        self.clients.last_exchange = Exchange(self.world.now, member, self.command, response)
+        self.clients.exchanges.append(Exchange(self.world.now, member, self.command, response))
         if isinstance(response, Done):
             self.output = response
             self.clients.check(self.command, response, self._required)

@@ -13,17 +13,20 @@ The messages to redeliver are selected by `plan.Replay`.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from simswarm.hunt.raft.missed_faults import FaultTracker
 from simswarm.hunt.raft.plan import ANY, Replay
 from simswarm.swarm.base.effects import Deliver, Effect, Identity, Input, Send, Written
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.time import MILLISECOND
+from simswarm.swarm.base.time import MILLISECOND, Instant
 from simswarm.swarm.base.trace.messages import FrameDelivered
+from simswarm.swarm.base.words import plural
 from simswarm.swarm.wire.codec import peek_tag
 from simswarm.worlds.sim.driver import Host
 from simswarm.worlds.sim.network.kinds import get_message_tags
+from simswarm.worlds.sim.network.tap import describe_frame
 from simswarm.worlds.sim.world import SimulatedWorld
 
 MAX_COPIES = 2_000
@@ -35,6 +38,34 @@ class _CopiedMessage(NamedTuple):
     boot: int
     send: Send
     fault: Replay
+
+
+class ReplayedMessage(NamedTuple):
+    """A copy of a message that was delivered."""
+
+    t: Instant
+    source: str
+    target: str
+    frame: bytes
+    fault: Replay
+
+
+def describe_replays(messages: Sequence[ReplayedMessage]) -> list[tuple[Instant, str]]:
+    """Return a time and a sentence for the messages that each fault has replayed."""
+    by_fault: dict[Replay, list[ReplayedMessage]] = {}
+    for message in messages:
+        by_fault.setdefault(message.fault, []).append(message)
+    sentences = []
+    for first, *later in by_fault.values():
+        kind, _ = describe_frame(first.frame)
+        text = (
+            f"an old {kind} from {first.source} is replayed to {first.target}, "
+            f"{first.fault.delay} ms after it was sent"
+        )
+        if later:
+            text += f" (and {plural(len(later), 'more message')}, until {later[-1].t / 1e9:.3f}s)"
+        sentences.append((first.t, text))
+    return sentences
 
 
 class _ActiveReplay(NamedTuple):
@@ -56,8 +87,7 @@ class MessageReplayer:
         self._open: list[_ActiveReplay] = []
         self._durable: dict[tuple[str, int, int], None] = {}
         """Member, boot and token of each durable write. Writes to two files end in any order."""
-        self.heard = 0
-        """The number of copies that were delivered."""
+        self.delivered: list[ReplayedMessage] = []
 
     def begin(self, fault: Replay, targets: tuple[str, ...]) -> None:
         """Start duplicating the messages to `targets` that match a `Replay` fault."""
@@ -97,7 +127,9 @@ class MessageReplayer:
         was_sent = not copy.send.after or (copy.source, copy.boot, copy.send.after) in self._durable
         if self._copies_left < 0 or target is None or not target.up or not was_sent:
             return
-        self.heard += 1
+        self.delivered.append(
+            ReplayedMessage(self._world.now, copy.source, target.name, copy.send.frame, copy.fault)
+        )
         self._tracker.record_effect(copy.fault)
         if self._is_link_blocked(copy):
             self._tracker.record_bypassed_link(

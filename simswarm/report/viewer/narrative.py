@@ -36,9 +36,11 @@ class Transcript:
     highlights: Sequence[int] = ()
     """The indexes of the steps that the summary must include."""
     violating_step: int | None = None
-    """The index of the step that shows the violation, if the run continued after it."""
+    """The index of the step that shows the violation, if it is known."""
     final_states: Mapping[str, NodeState] = field(default_factory=dict)
     """The members' states at the end, which take precedence over those in the steps."""
+    evidence: Sequence[str] = ()
+    """Lines that state the effects of the violating step more fully than the step itself does."""
 
 
 def narrate(
@@ -55,31 +57,46 @@ def narrate(
     end = None if transcript.violating_step is None else transcript.violating_step + 1
     selected = [] if is_brief else _select_steps(transcript.steps[:end], entry, values)
     for line in (
-        *_format_steps(transcript.steps, sorted({*selected, *transcript.highlights})),
+        *_format_steps(transcript, sorted({*selected, *transcript.highlights})),
         "in the end",
         *_format_final_states(transcript),
     ):
         yield truncate_with_ellipsis(line, MAX_WIDTH)
 
 
-def find_last_decisive_steps(steps: Sequence[ProtocolStep]) -> list[int]:
-    """Return the indexes of the very last step, and of the last steps that had an effect.
+def find_last_decisive_steps(
+    steps: Sequence[ProtocolStep], violating_step: int | None = None
+) -> list[int]:
+    """Return the indexes of the violating or else the last step, and of the effective ones before.
 
     A run that fails to make progress ends with many seconds of heartbeats, which explain nothing.
+    If one member's step is to blame, the routine steps of the others are left out first.
     """
+    if not steps:
+        return []
+    last = len(steps) - 1 if violating_step is None else violating_step
     changes = describe_state_changes(steps)
     decisive = [
         number
-        for number, step in enumerate(steps)
-        if changes[number]
-        or step.fault
-        or (step.notable and (step.sent or step.received is None))
-        or number == len(steps) - 1
+        for number, step in enumerate(steps[:last])
+        if changes[number] or step.fault or (step.notable and (step.sent or step.received is None))
     ]
-    return decisive[-MAX_DECISIVE:]
+    required = {last}
+    if violating_step is not None:
+        culprit = steps[last]
+        milestones = set(_find_milestones(steps))
+        decisive.sort(key=lambda number: steps[number].node == culprit.node or number in milestones)
+        required |= {
+            number
+            for number, step in enumerate(steps)
+            if any(sent.id == culprit.received for sent in step.sent)
+        }
+    optional = [number for number in decisive if number not in required]
+    return sorted({*required, *optional[len(required) - MAX_DECISIVE :]})
 
 
-def _format_steps(steps: Sequence[ProtocolStep], numbers: Sequence[int]) -> Iterator[str]:
+def _format_steps(transcript: Transcript, numbers: Sequence[int]) -> Iterator[str]:
+    steps = transcript.steps
     changes = describe_state_changes(steps)
     senders = {sent.id: step for step in steps for sent in step.sent}
     first_receipts = {step.received: step for step in reversed(steps)}
@@ -95,6 +112,10 @@ def _format_steps(steps: Sequence[ProtocolStep], numbers: Sequence[int]) -> Iter
             sender = senders[step.received]
             again = "" if first_receipts[step.received] is step else ", a duplicate"
             head += f"from {sender.node} (sent {sender.t / 1e9:.3f}s{again}): "
+        if transcript.evidence and number == transcript.violating_step:
+            yield from ("the violating step", head + step.text)
+            yield from (_INDENT + line for line in transcript.evidence)
+            continue
         yield head + step.text
         if changes[number]:
             yield f"{_INDENT}=> {changes[number]}"
@@ -112,14 +133,11 @@ def _select_steps(
 ) -> list[int]:
     """Return the indexes of the steps to include in the summary."""
     states: dict[str, NodeState] = {}
-    milestones = []
     related = []
     active = []
     for number, step in enumerate(steps):
         before = states.get(step.node, NodeState(DOWN))
         after = states[step.node] = step.state or before
-        if step.fault or (step.t and _is_milestone_step(before, after)):
-            milestones.append(number)
         if any(repr(value) in step.full_text for value in values) or (
             entry is not None
             and _get_log_entry_status(before, entry) != _get_log_entry_status(after, entry)
@@ -130,12 +148,24 @@ def _select_steps(
     last = range(len(steps))[-1:]
     return sorted(
         {
-            *_take_head_and_tail(milestones, MAX_MILESTONES),
+            *_take_head_and_tail(_find_milestones(steps), MAX_MILESTONES),
             *_take_head_and_tail(related, MAX_RELATED),
             *active[-LAST:],
             *last,
         }
     )
+
+
+def _find_milestones(steps: Sequence[ProtocolStep]) -> list[int]:
+    """Return the indexes of the faults, and of the steps that change a role or delete entries."""
+    states: dict[str, NodeState] = {}
+    milestones = []
+    for number, step in enumerate(steps):
+        before = states.get(step.node, NodeState(DOWN))
+        after = states[step.node] = step.state or before
+        if step.fault or (step.t and _is_milestone_step(before, after)):
+            milestones.append(number)
+    return milestones
 
 
 def _is_milestone_step(before: NodeState, after: NodeState) -> bool:

@@ -19,8 +19,8 @@ Invariants:
     I1. A read index is a commit index of a leader that has committed an entry of its own term.
     I2. A round counts responses to itself and to later rounds, by voters, in both halves if joint.
     I3. A read completes when its index is applied locally, or with None if it failed.
-    I4. There is no lease once a transfer has begun, nor between a change of membership and the
-        first confirmed round that began after it.
+    I4. There is no lease for the rest of a term in which the leader has sent TimeoutNow, nor
+        between a change of membership and the first confirmed round that began after it.
 
 Source: THESIS 6.4; etcd-io/raft read_only.go (ReadOnlySafe, ReadOnlyLeaseBased).
 

@@ -153,14 +153,10 @@ bug(
 bug(
     "E21",
     "a repeated vote request from the same candidate is refused",
-    caught_by=NO_LEADER_ELECTED,
+    caught_by=("deserved votes are granted",),
     changes="swarm.raft.follower.on_vote_request",
     rule="PAPER fig. 2: votedFor is null or candidateId",
     report="https://github.com/ktoso/akka-raft/issues/29",
-    equivalent="a candidate asks each voter only once per term, so there is no second request to "
-    "refuse. A request duplicated by the network is refused after the grant, and a "
-    "candidate counts only a voter's first response. A refusal that overtakes its "
-    "grant costs one election, after which the timeouts are randomized again",
 )(lambda original, raft, message: (_refuse_vote if raft.vote else original)(raft, message))
 
 

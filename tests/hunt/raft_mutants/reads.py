@@ -223,13 +223,10 @@ bug(
 @bug(
     "L09",
     "a leader accepts proposals during a leadership transfer",
-    caught_by=STUCK,
+    caught_by=("only active leaders accept proposals",),
     changes="swarm.raft.rawnode.RawNode.propose",
     rule="THESIS 3.10: the prior leader stops accepting requests",
     report="https://github.com/hashicorp/raft/pull/487",
-    equivalent="no guarantee is violated. A target that is missing entries either loses its "
-    "election or is never asked to start one, and the transfer is aborted after an "
-    "election timeout. Transfers merely succeed less often",
 )
 def _accept_proposals_during_transfer(original: Any, node: RawNode, data: bytes) -> Any:
     raft = node.raft
@@ -285,13 +282,9 @@ def _count_learners_for_read_quorum(patch: Patch) -> None:
 bug(
     "L16",
     "a membership change doesn't invalidate the lease",
-    caught_by=STALE,
+    caught_by=("a quorum grants each lease",),
     changes="swarm.raft.reads.on_members_changed",
     rule="a new configuration needs a new lease",
-    equivalent="quorums of consecutive configurations overlap, so every new quorum contains a "
-    "member that granted the lease. A second change is committed by a majority that "
-    "heard from the leader after the first was applied, and each heartbeat renews the "
-    "grant. Invalidating the lease is only a precaution",
 )(lambda _, raft: reads._complete_confirmed_reads(raft))
 
 

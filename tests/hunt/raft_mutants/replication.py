@@ -74,14 +74,10 @@ bug(
 @bug(
     "R13",
     "an empty append has the wrong previous log index",
-    caught_by=STALLED,
+    caught_by=("appends come from the log",),
     changes="swarm.raft.leader._send_append",
     rule="PAPER fig. 2: prevLogIndex precedes the new entries",
     report="https://github.com/mofa-org/mofa/issues/1126",
-    equivalent="this implementation doesn't depend on empty appends being accepted: heartbeats "
-    "have no previous entry and repeat the commit index, and the probe of a full "
-    "window works whether it is accepted or rejected. The rejection names an index "
-    "that the leader doesn't have, and is dropped",
 )
 def _send_empty_append_with_wrong_index(
     original: Any, raft: Raft, peer: int, progress: Progress
@@ -161,16 +157,10 @@ def _truncate_log_on_stale_append(original: Any, log: Log, entries: Sequence[Ent
 @bug(
     "R03",
     "a follower commits up to its own last entry",
-    caught_by=WRONG_LOGS,
+    caught_by=("followers commit only what matches",),
     changes="swarm.raft.follower.on_append",
     rule="PAPER fig. 2, AppendEntries 5: the last new entry",
     report="https://github.com/atomix/copycat/issues/265",
-    equivalent="the bug needs a matching append that is followed by another leader's entries. "
-    "But a leader's first matching append begins exactly where the logs diverge: "
-    "rejection hints skip only entries that can't match, and stale rejections are "
-    "ignored. That append carries the leader's entry at that index (at least its "
-    "no-op), which truncates the conflicting suffix. From then on, all of the "
-    "follower's entries are this leader's",
 )
 def _commit_up_to_own_last_index(original: Any, raft: Raft, message: AppendEntries) -> None:
     original(raft, message)
@@ -182,13 +172,10 @@ def _commit_up_to_own_last_index(original: Any, raft: Raft, message: AppendEntri
 @bug(
     "R04",
     "a follower acknowledges its last index instead of the appended entries",
-    caught_by=WRONG_LOGS,
+    caught_by=("followers acknowledge what matches",),
     changes="swarm.raft.follower._acknowledge_append",
     rule="a successful response acknowledges only the entries of its request",
     report="https://github.com/microsoft/CCF/pull/6001",
-    equivalent="as in R03, all entries after a matching append are this leader's. Old messages "
-    "and snapshots are acknowledged with the commit index, which follows such an "
-    "append, because a leader's first append is at or above every committed entry",
 )
 def _acknowledge_own_last_index(_: Any, raft: Raft, source: int, index: int) -> None:
     raft.send_durable(AppendEntriesReply(raft.term, raft.id, source, raft.log.last_index))

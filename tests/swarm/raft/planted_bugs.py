@@ -9,11 +9,14 @@ from dataclasses import dataclass
 import pytest
 
 from simswarm.hunt.mutants import planted
+from simswarm.hunt.raft.steps.checked_node import RULES
 from simswarm.swarm.raft import RawNode
 from tests.hunt.raft_mutants import RAFT_MUTANTS
+from tests.swarm.raft.search import state_laws
 from tests.swarm.raft.search.runs import draw_plan, run
 
 MAX_RUNS = 3_000
+STEP_RULES = frozenset(rule.name for rule in RULES)
 
 
 @dataclass(frozen=True)
@@ -37,44 +40,52 @@ CATALOG_BUGS = [
     Bug("D15", "the persisted index is durable", 13),
     Bug("E01", "a vote is durable"),
     Bug("E04", "a vote lasts for its term"),
-    Bug("E05", "a quorum elects a leader", 65),
-    Bug("E06", "a message of an old term changes nothing", 6),
+    Bug("E05", "elected by a majority", 65),
+    Bug("E06", "outdated messages change nothing", 6),
     Bug("E08", "a vote lasts for its term"),
-    Bug("E09", "a quorum elects a leader"),
-    Bug("E10", "a quorum elects a lasting leader", 39),
-    Bug("E13", "a quorum elects a lasting leader", 143),
+    Bug("E09", "elected by a majority"),
+    Bug("E10", "election timers restart for a reason", 39),
+    Bug("E12", "pre-votes are answered", 5),
+    Bug("E13", "deposed leaders are told", 143),
+    Bug("E14", "live leaders keep their followers", 4),
     Bug("E16", "a quorum elects a lasting leader"),
-    Bug("E17", "a quorum elects a leader", 21),
+    Bug("E17", "elected by a majority", 20),
     Bug("E18", "a quorum elects a lasting leader", 39),
     Bug("E20", "no call raises an exception (AssertionError in become_candidate)", 3),
-    Bug("E22", "only an up-to-date log gets a vote"),
-    Bug("E23", "only an up-to-date log gets a vote", 63),
-    Bug("E24", "a vote lasts for its term"),
+    Bug("E21", "deserved votes are granted", 28),
+    Bug("E22", "only up-to-date logs get votes", 4),
+    Bug("E23", "deserved votes are granted", 63),
+    Bug("E24", "only free votes are granted", 4),
     Bug("E25", "a vote lasts for its term"),
     Bug("E26", "a vote is durable"),
-    Bug("E27", "a vote lasts for its term", 5),
-    Bug("E28", "a quorum elects a leader", 4),
-    Bug("E29", "a leader without a quorum steps down"),
+    Bug("E27", "only free votes are granted", 5),
+    Bug("E28", "elected by a majority", 4),
+    Bug("E29", "leaders without a quorum step down"),
+    Bug("E30", "members follow the leader they hear", 27),
     Bug("E33", "a quorum elects a lasting leader"),
-    Bug("E34", "a transfer needs no tick", 30),
+    Bug("E34", "targets start an election at once", 30),
     Bug("L01", "reads are linearizable", 388),
-    Bug("L02", "a quorum confirms a read after it began"),
-    Bug("L03", "a quorum confirms a read after it began", 13),
+    Bug("L02", "forwarded reads are confirmed", 9),
+    Bug("L03", "served reads are confirmed", 13),
     Bug("L04", "reads are linearizable", 76),
-    Bug("L09", "only an active leader accepts a write", 19),
+    Bug("L08", "active leaders accept proposals", 261),
+    Bug("L09", "only active leaders accept proposals", 19),
     Bug("L13", "at rest, all reads have ended", 4),
-    Bug("L15", "a quorum confirms a read after it began", 1),
+    Bug("L15", "served reads are confirmed", 1),
+    Bug("L16", "a quorum grants each lease", 26),
     Bug("L17", "no leader is elected during a lease", 44),
-    Bug("L19", "a quorum confirms a read after it began", 1),
+    Bug("L19", "served reads are confirmed", 1),
     Bug("M02", "one membership change at a time"),
     Bug("M05", "a quorum stores what is committed", 12),
     Bug("M06", "at rest, no transfer or change is under way"),
     Bug("M07", "at rest, no transfer or change is under way"),
     Bug("M11", "the applied entries determine the configuration"),
     Bug("M14", "one membership change at a time", 1),
-    Bug("M15", "one membership change at a time", 853),
+    Bug("M15", "a log has one uncommitted change at most", 853),
     Bug("M16", "a quorum stores what is committed"),
-    Bug("M17", "a quorum stores what is committed", 12),
+    Bug("M17", "leaders commit what a quorum stores", 2),
+    Bug("M20", "only voters start elections"),
+    Bug("N01", "snapshots retain later entries", 29),
     Bug("N02", "log matching", 513),
     Bug("N03", "a snapshot agrees with the log"),
     Bug("N05", "log matching", 10),
@@ -83,23 +94,24 @@ CATALOG_BUGS = [
     Bug("N12", "an acknowledgement is durable"),
     Bug("N13", "the applied entries determine the configuration"),
     Bug("N16", "the persisted index is durable"),
-    Bug("R01", "a quorum stores what is committed", 15),
-    Bug("R02", "log matching", 63),
+    Bug("R01", "followers store what matches", 15),
+    Bug("R02", "followers reject what doesn't match", 63),
+    Bug("R04", "followers acknowledge what matches", 1),
     Bug("R05", "at rest, all members have applied everything", 10),
-    Bug("R06", "a leader commits an entry of its term"),
-    Bug("R07", "a quorum elects a leader"),
-    Bug("R08", "a change needs no tick", 1),
+    Bug("R06", "leaders commit only what a quorum stores", 4),
+    Bug("R07", "elected by a majority", 1),
+    Bug("R08", "a term begins with an entry", 1),
     Bug("R09", "at rest, all members have applied everything", 10),
     Bug("R11", "log matching", 24),
     Bug("R12", "no member stops"),
-    Bug("R13", "at rest, all members have applied everything"),
+    Bug("R13", "appends come from the log"),
     Bug("R17", "a follower acknowledges only its leader's entries", 13),
     Bug("R18", "at rest, all members have applied everything"),
     Bug("R19", "at rest, all members have applied everything"),
     Bug("R20", "a quorum stores what is committed"),
-    Bug("R21", "a message of an old term changes nothing", 5),
-    Bug("R22", "a message of an old term changes nothing", 5),
-    Bug("R23", "a quorum stores what is committed"),
+    Bug("R21", "outdated messages change nothing", 5),
+    Bug("R22", "outdated messages change nothing", 5),
+    Bug("R23", "match indexes are acknowledged", 4),
     Bug("R24", "at rest, all members have applied everything", 18),
 ]
 """The mutants that the fuzzer finds. Each other one needs a predicate in `tests/hunt/mutants/`."""
@@ -108,8 +120,11 @@ CATALOG_BUGS = [
 def assert_found(bug: Bug, patch: pytest.MonkeyPatch) -> None:
     """Require a run that violates a bug's law only while the bug is planted.
 
-    Raft's own `check_invariants` is disabled, so that the fuzzer's laws must detect the bug.
+    Raft's own `check_invariants` is disabled, so that the fuzzer's laws must detect the bug. The
+    step rules would report most bugs first, so they are disabled unless the law is one of them.
     """
+    if bug.law not in STEP_RULES:
+        patch.setattr(state_laws, "check_steps", lambda host: None)
     patch.setattr(RawNode, "check_invariants", lambda node: None)
     with _plant(bug):
         seed = _find_violating_seed(bug)

@@ -10,6 +10,7 @@ import pytest
 
 from simswarm.swarm.raft import RawNode, Role, reads
 from simswarm.swarm.raft.raft import Raft
+from tests.swarm.raft.search import state_laws
 from tests.swarm.raft.search.violation import Violation
 from tests.swarm.raft.timed_group import run
 
@@ -93,6 +94,8 @@ WRONG = [
 @pytest.mark.slow
 @pytest.mark.parametrize(("mutant", "ticks", "first_seed"), WRONG)
 def test_a_wrong_lease_is_caught(mutant, ticks, first_seed, monkeypatch):
+    # The step rules would report the bug before a read goes wrong, which this test is about.
+    monkeypatch.setattr(state_laws, "check_steps", lambda host: None)
     mutant(monkeypatch)
     caught = "nothing"
     for seed in range(first_seed, first_seed + 80):

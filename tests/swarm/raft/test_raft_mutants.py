@@ -1,11 +1,6 @@
 """The fuzzer finds each bug that is planted in Raft.
 
 Most bugs come from the catalog in `tests/hunt/raft_mutants/`; this file plants the others.
-
-Two classic mutants are equivalent here, and only the tests of the paper's rules detect them:
-"acknowledge the own last index" and "commit up to the own last index". Both need an append that
-matches, but ends before the follower's entries from another leader. With a no-op at the start of
-each term and both hints on rejection, the first matching append always reaches the conflict.
 """
 
 from __future__ import annotations

@@ -89,7 +89,7 @@ def test_the_printed_command_repeats_a_failure(monkeypatch, capsys):
     assert main(["--seed", "8", "--seconds", "60"]) == 1  # This seed finds the bug early.
     heading, *report = capsys.readouterr().out.splitlines()
     assert not heading.startswith("Run 1 ")
-    assert report[0] == "Violated law: only an up-to-date log gets a vote"
+    assert report[0] == "Violated law: deserved votes are granted"
     assert any(line.startswith("  campaign on m") for line in report)
 
     assert main(report[-1].removeprefix(f"Repeat with: {runs.COMMAND}").split()) == 1

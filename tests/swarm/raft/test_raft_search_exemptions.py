@@ -56,7 +56,7 @@ def sole_voter_uses_a_term_twice():
         group.write(group.hosts[1])
 
 
-def leader_reads_before_it_applies_a_change_again():
+def test_a_leader_may_read_before_it_applies_a_change_again():
     group = start(1)
     commit(group, add_voter(2))
     group.restart(group.hosts[1])
@@ -133,7 +133,6 @@ def members_catch_up_through_reordered_appends():
 NO_LEADER = "a quorum elects a lasting leader"
 CASES = {
     "forget_unwritten_terms": (sole_voter_uses_a_term_twice, "log matching"),
-    "find_previous_membership": (leader_reads_before_it_applies_a_change_again, "confirms a read"),
     "is_read_losable": (forwarded_read_is_lost, "all reads have ended"),
     "is_pause_unsafe": (lease_holder_is_cut_off, "no leader is elected during a lease"),
     "get_stale_membership": (last_voter_loses_the_commit_index_of_a_removal, NO_LEADER),

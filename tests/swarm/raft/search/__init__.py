@@ -20,6 +20,7 @@ Reading order:
     exemptions                       where a correct Raft would violate a law
     report                           the text of a failure
 
-Each law is stated in one place, so search for the text that a failure prints. Leases under clock
-drift are tested with `../timed_group.py`, and the storage format with `simswarm.testing.raft_runs`.
+Each law is stated in one place, so search for the text that a failure prints. The laws for a single
+step of one member are the rules in `simswarm/hunt/raft/steps/`. Leases under clock drift are tested
+with `../timed_group.py`, and the storage format with `simswarm.testing.raft_runs`.
 """

@@ -1,25 +1,11 @@
-"""The laws of safety for what an application sees: proposals, entries, snapshots and reads."""
+"""The laws of safety for what an application sees: changes, entries, snapshots and reads."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
-from simswarm.swarm.raft import ConfChange, Index, RaftID, ReadState, Ready, Snapshot
-from tests.swarm.raft.search import exemptions
-from tests.swarm.raft.search.history import History, is_quorum
+from simswarm.swarm.raft import ConfChange, Index, ReadState, Ready, Snapshot
+from tests.swarm.raft.search.history import History
 from tests.swarm.raft.search.host import Host, encode_state_machine
 from tests.swarm.raft.search.violation import require
-
-
-def propose_and_check(host: Host, data: bytes) -> None:
-    """Propose an entry, and check the member's decision."""
-    raft = host.raft
-    is_active = host.is_leader and not raft.transferee and not raft.steps_down_at
-    may_be_full = raft.config.max_uncommitted_bytes > 0 and host.applied < raft.last_index
-    if host.node.propose(data) is None:
-        require(not is_active or may_be_full, "an active leader with capacity accepts a write")
-    else:
-        require(is_active, "only an active leader accepts a write")
 
 
 def propose_change_and_check(host: Host, change: ConfChange) -> Index | None:
@@ -51,23 +37,11 @@ def check_snapshot(history: History, snapshot: Snapshot) -> None:
     require(snapshot == expected, "a snapshot agrees with the log")
 
 
-def check_read(history: History, host: Host, result: ReadState, ids: Iterable[RaftID]) -> None:
-    """Check and record the end of a read in a group with the given members."""
+def check_read(history: History, host: Host, result: ReadState) -> None:
+    """Check and record the end of a read."""
     require(result.request in host.reads, "a read ends once")
     read = host.reads.pop(result.request)
     if result.index is None:
         return
     history.served_reads.add(result.request)
     require(read.commit <= result.index <= host.applied, "reads are linearizable")
-    if not host.raft.config.lease_reads:
-        leader = history.get_leader(read.term)
-        witnesses = [
-            id for id in ids if id == leader or history.contacts[read.term, id] > result.request
-        ]
-        memberships = {commit.membership for commit in history.commits[read.commit :]}
-        if previous := exemptions.find_previous_membership(history, read.commit):
-            memberships.add(previous)
-        require(
-            any(is_quorum(membership, witnesses) for membership in memberships),
-            "a quorum confirms a read after it began",
-        )

@@ -6,7 +6,7 @@ An exemption can hide a bug, so investigate an alarm before you add one. For eac
 
 from __future__ import annotations
 
-from simswarm.swarm.raft import Index, Membership, RaftConfig
+from simswarm.swarm.raft import Membership, RaftConfig
 from tests.swarm.raft.search.history import History
 from tests.swarm.raft.search.host import Host, Read
 from tests.swarm.raft.search.settings import Settings
@@ -22,17 +22,6 @@ def forget_unwritten_terms(history: History, crashed: Host) -> None:
         if election.leader == crashed.id and term > crashed.disk.hard_state.term:
             del history.elections[term]
             history.entries.pop(term, None)
-
-
-def find_previous_membership(history: History, index: Index) -> Membership | None:
-    """Return the configuration before the one at an index, which may also confirm a read.
-
-    A leader may be one change behind, and the quorums of consecutive configurations overlap.
-    """
-    for commit in reversed(history.commits[:index]):
-        if commit.membership != history.commits[index].membership:
-            return commit.membership
-    return None
 
 
 def is_read_losable(read: Read) -> bool:

@@ -11,7 +11,6 @@ from simswarm.swarm.raft import (
     Index,
     LeaderHeartbeatReply,
     RaftID,
-    RaftMessage,
     Ready,
 )
 from tests.swarm.raft.disk_image import DiskImage
@@ -80,7 +79,7 @@ class Group:
 
     def write(self, host: Host) -> None:
         """Propose an entry with unique data."""
-        application_laws.propose_and_check(host, b"%d" % self.history.step)
+        host.node.propose(b"%d" % self.history.step)
         self.process(host)
 
     def read(self, host: Host) -> int:
@@ -88,7 +87,7 @@ class Group:
         self.history.step += 1
         request = self.history.step
         if host.node.read_index(request):
-            host.reads[request] = Read(self.history.commit, host.raft.term, not host.is_leader)
+            host.reads[request] = Read(self.history.commit, not host.is_leader)
         self.process(host)
         return request
 
@@ -141,8 +140,8 @@ class Group:
 
     def deliver(self, packet: Packet) -> None:
         host = self.hosts[packet.message.target]
-        message_laws.step_and_check(self.history, host, packet)
-        self.process(host, packet.message)
+        message_laws.step_and_check(host, packet)
+        self.process(host)
 
     def finish_write(self, host: Host) -> None:
         """Make a member's oldest write durable, and send the messages that waited for it."""
@@ -158,8 +157,8 @@ class Group:
 
     # ── the application's loop ───────────────────────────────────────────────────────────────
 
-    def process(self, host: Host, cause: RaftMessage | None = None) -> None:
-        """Process the batches that result from a call, or from the message `cause`."""
+    def process(self, host: Host) -> None:
+        """Process the batches that result from a call."""
         self.history.step += 1
         node = host.node
         applied = host.applied
@@ -168,20 +167,21 @@ class Group:
         while node.has_ready():
             batches += 1
             require(batches < MAX_BATCHES, "a member's batches end")
-            self._process_batch(host, node.ready(), cause)
+            self._process_batch(host, node.ready())
+        state_laws.check_steps(host)
         node.check_invariants()
         if host.writes:
             state_laws.check_persisted_index(host)
         elif host.applied > applied and self.random.random() < self.settings.snapshot_rate:
             self.take_snapshot(host)
 
-    def _process_batch(self, host: Host, batch: Ready, cause: RaftMessage | None) -> None:
+    def _process_batch(self, host: Host, batch: Ready) -> None:
         history = self.history
         if batch.snapshot or batch.entries or batch.hard_state:
             host.writes.append(Write(batch))
             self.queue.append(host.id)
         for outgoing in batch.messages:
-            packet = message_laws.check_created(history, host.raft, outgoing.message, cause)
+            packet = message_laws.check_created(host.raft, outgoing.message)
             if outgoing.durable_first and host.writes:
                 host.writes[-1].waiting.append(packet)
             else:
@@ -190,7 +190,7 @@ class Group:
             state_laws.check_state(history, host, self.hosts.values())
             application_laws.apply_and_check(history, host, batch)
         for result in batch.read_states:
-            application_laws.check_read(history, host, result, self.hosts)
+            application_laws.check_read(history, host, result)
 
     def _send(self, host: Host, packet: Packet) -> None:
         message_laws.check_sent(self.history, host, packet)

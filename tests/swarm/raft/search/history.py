@@ -44,8 +44,6 @@ class History:
         """The candidate for which each member has voted in each term."""
         self.acknowledged: dict[tuple[Term, RaftID], Index] = defaultdict(int)
         """The highest index that each member has acknowledged in each term."""
-        self.contacts: dict[tuple[Term, RaftID], int] = defaultdict(int)
-        """The step in which each member created its newest message that a term's leader got."""
         self.served_reads: set[int] = set()
 
     @property

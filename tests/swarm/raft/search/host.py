@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass, field
 
+from simswarm.hunt.raft.steps.checked_node import CheckedNode
 from simswarm.swarm.base.values import Value
 from simswarm.swarm.raft import (
     Entropy,
@@ -12,8 +13,6 @@ from simswarm.swarm.raft import (
     Index,
     Membership,
     RaftConfig,
-    RaftID,
-    RawNode,
     Ready,
     Role,
     Term,
@@ -35,7 +34,6 @@ class Read(Value, frozen=True):
 
     commit: Index
     """The highest index that any member had committed."""
-    term: Term
     is_forwarded: bool
 
 
@@ -43,7 +41,6 @@ class MemberState(Value, frozen=True):
     """The part of a member's state that `state_laws` compares from step to step."""
 
     term: Term
-    vote: RaftID
     role: Role
     membership: Membership
     commit: Index
@@ -63,7 +60,7 @@ class Host:
     def __init__(self, config: RaftConfig, entropy: Entropy, disk: DiskImage) -> None:
         self.id = config.id
         self.disk = disk
-        self.node = RawNode(
+        self.node = CheckedNode(
             config,
             entropy,
             hard_state=disk.hard_state,
@@ -78,7 +75,6 @@ class Host:
         """The index of the last entry in the state machine."""
         self.checked = MemberState(
             term=disk.hard_state.term,
-            vote=disk.hard_state.vote,
             role=Role.FOLLOWER,
             membership=Membership(),
             commit=self.applied,
@@ -100,7 +96,6 @@ class Host:
         log = raft.log
         return MemberState(
             raft.term,
-            raft.vote,
             raft.role,
             raft.membership,
             log.committed,

@@ -7,8 +7,6 @@ from simswarm.swarm.raft import (
     AppendEntriesReply,
     InstallSnapshot,
     LeaderHeartbeat,
-    PreVote,
-    PreVoteReply,
     Raft,
     RaftID,
     RaftMessage,
@@ -27,10 +25,8 @@ from tests.swarm.raft.search.violation import require
 FROM_LEADER = frozenset((AppendEntries, LeaderHeartbeat, InstallSnapshot, ReadProbe, TimeoutNow))
 
 
-def check_created(
-    history: History, raft: Raft, message: RaftMessage, cause: RaftMessage | None
-) -> Packet:
-    """Check a message that a member has created in response to `cause`, and return its packet."""
+def check_created(raft: Raft, message: RaftMessage) -> Packet:
+    """Check a message that a member has created, and return its packet."""
     acknowledgement = None
     if type(message) is AppendEntriesReply and not message.rejected:
         log = raft.log
@@ -40,14 +36,7 @@ def check_created(
     elif type(message) is AppendEntries and len(message.entries) > 1:
         size = sum(len(entry.data) for entry in message.entries)
         require(size <= raft.config.max_message_bytes, "an append respects the size limit")
-    elif (type(message) is RequestVoteReply or type(message) is PreVoteReply) and message.granted:
-        own = raft.log.term_at(raft.last_index), raft.last_index
-        require(
-            isinstance(cause, (RequestVote, PreVote))
-            and (cause.last_term, cause.last_index) >= own,
-            "only an up-to-date log gets a vote",
-        )
-    return Packet(message, history.step, acknowledgement)
+    return Packet(message, acknowledgement)
 
 
 def check_sent(history: History, host: Host, packet: Packet) -> None:
@@ -55,7 +44,6 @@ def check_sent(history: History, host: Host, packet: Packet) -> None:
     message = packet.message
     disk = host.disk
     if type(message) in FROM_LEADER:
-        require(history.get_leader(message.term) == host.id, "only a leader acts as one")
         require(disk.hard_state.term >= message.term, "a leader's term is durable")
     elif claim := packet.acknowledgement:
         assert type(message) is AppendEntriesReply
@@ -79,36 +67,12 @@ def _check_vote(history: History, voter: Host, term: Term, candidate: RaftID) ->
     require((stored.term, stored.vote) == (term, candidate), "a vote is durable")
 
 
-def step_and_check(history: History, host: Host, packet: Packet) -> None:
-    """Pass a message to its receiver, and check its effect."""
+def step_and_check(host: Host, packet: Packet) -> None:
+    """Pass a message to its receiver, and compare an acknowledgement with the leader's log."""
     message = packet.message
     raft = host.raft
-    if message.term < raft.term:
-        before = _summarize(raft)
-        host.node.step(message)
-        require(_summarize(raft) == before, "a message of an old term changes nothing")
-        return
     host.node.step(message)
-    if message.term == raft.term and host.is_leader:
-        _check_received_by_leader(history, raft, packet)
-
-
-def _check_received_by_leader(history: History, raft: Raft, packet: Packet) -> None:
-    message = packet.message
-    key = message.term, message.source
-    if packet.created > history.contacts[key]:
-        history.contacts[key] = packet.created
-    if type(message) is not AppendEntriesReply:
-        return
-    if claim := packet.acknowledgement:
+    if (claim := packet.acknowledgement) and message.term == raft.term and host.is_leader:
+        assert type(message) is AppendEntriesReply
         is_matching = raft.log.term_at(message.index) in (None, claim.last_term)
         require(is_matching, "a follower acknowledges only its leader's entries")
-    if progress := raft.progress.get(message.source):
-        require(progress.match <= history.acknowledged.get(key, 0), "a match was acknowledged")
-
-
-def _summarize(raft: Raft) -> tuple[object, ...]:
-    """Return the state that only a message of the current or a higher term may change."""
-    peers = [(peer.match, peer.next, peer.last_contact) for peer in raft.progress.values()]
-    timers = raft.election_elapsed, raft.leader_elapsed
-    return raft.role, raft.leader, raft.commit, raft.last_index, len(raft.votes), timers, peers

@@ -23,8 +23,6 @@ class Packet(Value, frozen=True):
     """A message, with facts about its creation that the laws need later."""
 
     message: RaftMessage
-    created: int
-    """The step in which the sender created the message."""
     acknowledgement: Acknowledgement | None
 
 

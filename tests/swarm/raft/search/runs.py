@@ -45,13 +45,13 @@ class Failure:
     plan: Plan
     group: Group
     law: str
-    stack: str | None = None
-    """The traceback, if Raft has raised an exception or was interrupted."""
+    details: str = ""
+    """The message of a broken step rule, or the traceback of an exception or an interruption."""
 
     def __str__(self) -> str:
         parts = [f"Violated law: {self.law}", describe_run(self.group)]
-        if self.stack is not None:
-            parts.append(self.stack.rstrip())
+        if self.details:
+            parts.append(self.details.rstrip())
         parts.append(f"Repeat with: {COMMAND} --seed {self.plan.seed} --seconds 0")
         return "\n".join(parts)
 
@@ -89,7 +89,7 @@ def run(plan: Plan) -> Failure | None:
         with interrupt_periodically(_raise_timeout, CPU_LIMIT, REPEAT_AFTER):
             play(plan, group)
     except Violation as violation:
-        return Failure(plan, group, str(violation))
+        return Failure(plan, group, str(violation), str(violation.__cause__ or ""))
     except TimeoutError:
         return Failure(plan, group, TERMINATION, traceback.format_exc())
     except Exception as error:

@@ -6,15 +6,15 @@ from collections.abc import Collection
 
 from simswarm.swarm.raft import EntryKind, Role
 from simswarm.swarm.raft import membership as members
-from simswarm.swarm.raft.raft import NO_VOTE
 from tests.swarm.raft.search.history import Commit, Election, History, is_quorum
 from tests.swarm.raft.search.host import Host, MemberState
-from tests.swarm.raft.search.violation import require
+from tests.swarm.raft.search.violation import Violation, require
 
 
 def check_state(history: History, host: Host, hosts: Collection[Host]) -> None:
     """Check how a member's state has changed, and record its commits and its election."""
     require(not host.raft.fatal_error, "no member stops")
+    check_steps(host)
     old, new = host.checked, host.capture_state()
     if new == old:
         return
@@ -29,6 +29,12 @@ def check_state(history: History, host: Host, hosts: Collection[Host]) -> None:
     _check_agreement(history, host)
     if host.is_leader and history.get_leader(new.term) != host.id:
         _check_election(history, host, hosts)
+
+
+def check_steps(host: Host) -> None:
+    """Report the rule of `simswarm.hunt.raft.steps` that a member has broken, if any."""
+    if broken := host.node.violation:
+        raise Violation(broken.invariant) from broken
 
 
 def check_restart(history: History, host: Host) -> None:
@@ -49,9 +55,6 @@ def check_persisted_index(host: Host) -> None:
 
 
 def _check_counters(old: MemberState, new: MemberState) -> None:
-    require(new.term >= old.term, "a term never falls")
-    require(new.term > old.term or old.vote in (NO_VOTE, new.vote), "a vote lasts for its term")
-    require(new.commit >= old.commit, "the commit index never falls")
     require(new.applied >= old.applied, "the applied index never falls")
     last_index = new.compacted + len(new.entries)
     require(new.compacted <= new.applied <= new.commit <= last_index, "a log's indexes are ordered")
@@ -61,7 +64,6 @@ def _check_commit(history: History, host: Host, hosts: Collection[Host]) -> None
     """Check and record entries that no member has committed before."""
     raft = host.raft
     require(history.get_leader(raft.term) == host.id, "a leader commits first")
-    require(raft.log.term_at(raft.commit) == raft.term, "a leader commits an entry of its term")
     replicas = [other.id for other in hosts if other.disk.has_entry(raft.commit, raft.term)]
     require(is_quorum(raft.membership, replicas), "a quorum stores what is committed")
     for entry in raft.log.entries(history.commit + 1, raft.commit):
@@ -87,7 +89,7 @@ def _check_log(history: History, host: Host, old: MemberState) -> None:
         link = entry, host.raft.log.term_at(entry.index - 1)
         require(history.entries[entry.term].setdefault(entry.index, link) == link, "log matching")
     uncommitted = [entry.kind for entry in new.entries[new.commit - new.compacted :]]
-    require(uncommitted.count(EntryKind.CONFIG) <= 1, "one membership change at a time")
+    require(uncommitted.count(EntryKind.CONFIG) <= 1, "a log has one uncommitted change at most")
 
 
 def _check_agreement(history: History, host: Host) -> None:
@@ -110,8 +112,6 @@ def _check_election(history: History, host: Host, hosts: Collection[Host]) -> No
     state = host.checked
     require(state.term not in history.elections, "election safety")
     history.elections[state.term] = Election(host.id, state)
-    voters = [other.id for other in hosts if history.votes.get((state.term, other.id)) == host.id]
-    require(is_quorum(state.membership, [host.id, *voters]), "a quorum elects a leader")
     newest = next(commit for commit in reversed(history.commits) if commit.term < state.term)
     _check_completeness(state, newest)
     unapplied = history.commits[state.applied + 1 : newest.entry.index + 1]
