@@ -150,7 +150,7 @@ def test_a_message_is_replayed_only_if_its_own_write_became_durable():
         name: SimpleNamespace(name=name, boot_number=1, up=True, deliver_input=delivered.append)
         for name in ("m1", "m2")
     }
-    world = SimpleNamespace(hosts=hosts, message_tap=None)
+    world = SimpleNamespace(hosts=hosts, message_tap=None, now=0)
     fault = Replay(0, 100, ANY, 10)
     replayer = MessageReplayer(world, Entropy(1), FaultTracker(Plan(faults=(fault,))))
     replayer._is_link_blocked = lambda _: False

@@ -53,8 +53,8 @@ LEFT_BEHIND = Plan(
         ("E14", DISTURBED, "live leaders keep their followers"),
         ("E31", replace(DISTURBED, pre_vote=True), "live leaders keep their followers"),
         ("E12", LEFT_BEHIND, "pre-votes are answered"),
-        ("E10", IN_VAIN, "election timeouts start elections"),
-        ("E32", SPLIT, "election timeouts start elections"),
+        ("E10", IN_VAIN, "election timers restart for a reason"),
+        ("E32", SPLIT, "election timers restart for a reason"),
     ],
 )
 @pytest.mark.slow

@@ -335,6 +335,7 @@ def test_a_log_that_lost_its_tail_on_restart_is_detected():
         )
 
 
+@pytest.mark.usefixtures("without_step_rules")
 def test_a_member_that_restarts_in_an_old_term_is_detected():
     right = consensus_module.read
 
@@ -396,6 +397,7 @@ def test_an_election_in_a_configuration_unrelated_to_the_committed_one_is_detect
         assert found_in(QUIET) == "quorums overlap"
 
 
+@pytest.mark.usefixtures("without_step_rules")
 def test_a_stale_read_is_detected():
     def wrong(raft: Raft, ticket: Any) -> None:
         reads_module._send_read_index(raft, ticket, raft.log.committed)
@@ -483,16 +485,19 @@ def test_a_group_without_candidates_is_detected():
         assert found_in(Plan(fault_phase=200)) == "election timeouts start elections"
 
 
+@pytest.mark.usefixtures("without_step_rules")
 def test_elections_without_a_winner_are_detected():
     with planted(quorum, "tally", lambda votes, membership: quorum.VoteResult.PENDING):
         assert found_in(Plan(fault_phase=200)) == "a leader is elected"
 
 
+@pytest.mark.usefixtures("without_step_rules")
 def test_a_leader_that_accepts_no_writes_is_detected():
     with planted(RawNode, "propose", lambda self, data: None):
         assert found_in(Plan(fault_phase=200)) == "progress"
 
 
+@pytest.mark.usefixtures("without_step_rules")
 def test_a_transfer_that_never_ends_is_detected():
     def wrong(raft: Raft, target: int) -> None:
         raft.transferee, raft.transfer_ends = target, 1 << 60
@@ -591,6 +596,7 @@ def test_a_leader_that_steps_down_without_cause_is_detected():
         assert found_in(Plan(fault_phase=300, stable=True)) == "leaders step down for a reason"
 
 
+@pytest.mark.usefixtures("without_step_rules")
 def test_an_election_without_cause_is_detected():
     right = leader.tick
 
@@ -676,7 +682,7 @@ def test_a_leader_that_stays_without_a_quorum_is_detected():
     assert play(plan).verdict == PASSED
     with planted(leader, "_check_quorum_active", lambda raft: True):
         outcome = play(plan)
-    assert outcome.invariant == "leaders step down for a reason"
+    assert outcome.invariant == "leaders without a quorum step down"
     assert "m1 remains the leader" in outcome.message
 
 

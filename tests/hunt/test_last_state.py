@@ -42,6 +42,7 @@ def has_few_entries(members: dict[str, Raft]) -> bool:
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("without_step_rules")
 def test_the_report_of_a_refused_transfer_shows_its_cause_on_one_screen():
     report = describe(simswarm.run(REFUSED_TRANSFER, set={"cluster.raft.pre_vote": True}))
     request = re.search(r"asks (m\d) to transfer leadership to (m\d) \(\d+ times, until", report)
@@ -74,7 +75,7 @@ def test_the_steps_end_where_a_users_invariant_failed_and_do_not_call_it_again()
     calls.clear()
     steps, state = describe(run).split("in the end")
     assert not calls
-    assert steps.endswith("=> appends entry 5\n")
+    assert re.search(r"violating step\n.*\n +before: .*up to 4,.*\n +after: .*up to 5,", steps)
     assert re.findall(r"log: 1–(\d)", state).count("5") == 1
     assert "last response to a client: " in state
 

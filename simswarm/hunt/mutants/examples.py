@@ -122,7 +122,7 @@ def _count_duplicate_votes(_: Any, raft: Raft, voter: int, granted: bool) -> Vot
 bug(
     "E23",
     "the longer log wins, whatever its terms",
-    caught_by=WRONG_LEADERS,
+    caught_by=("only up-to-date logs get votes", *WRONG_LEADERS),
     changes="swarm.raft.log.Log.is_up_to_date",
     rule="PAPER 5.4.1: the later term, then the longer log",
 )(lambda _, log, index, term: index >= log.last_index)
@@ -131,7 +131,7 @@ bug(
 @bug(
     "R02",
     "the previous entry is not compared",
-    caught_by=WRONG_LOGS,
+    caught_by=("followers reject what doesn't match", *WRONG_LOGS),
     changes="swarm.raft.follower.on_append",
     rule="PAPER fig. 2, AppendEntries 2",
 )
@@ -179,7 +179,7 @@ def _commit_on_first_acknowledgement(_: Any, raft: Raft) -> None:
 @bug(
     "D01",
     "a leader counts its own entry before it is durable",
-    caught_by=PREMATURE_DURABILITY,
+    caught_by=("leaders commit only what a quorum stores", *PREMATURE_DURABILITY),
     changes="swarm.raft.leader.append",
     also={**UNCHECKED, "swarm.raft.leader.on_persisted": lambda _, raft: leader.maybe_commit(raft)},
     rule="THESIS 10.2.1: a leader counts its own entry once it is durable",

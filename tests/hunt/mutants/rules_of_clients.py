@@ -13,9 +13,8 @@ from simswarm.swarm.base.entropy import Entropy
 from simswarm.swarm.base.time import Now
 from simswarm.swarm.model.config import Member, NodeConfig, RaftSettings
 from simswarm.swarm.model.specs import NodeRole
-from simswarm.swarm.raft import Role, reads
+from simswarm.swarm.raft import Role
 from simswarm.swarm.raft.messages import ReadProbeReply
-from simswarm.swarm.raft.ready import NO_LEASE
 from simswarm.swarm.raft.sessions import SessionTable, Verdict
 from tests.hunt.mutants.rules import rule
 from tests.swarm.raft.harness import Group, member
@@ -57,25 +56,6 @@ def is_lease_revoked_by_transfer():
     assert group[1].has_lease
     group[1].raft.sent_timeout_now = True
     return not group[1].has_lease
-
-
-@rule("L08")
-def is_stalled_transfer_aborted():
-    group = create_group_with_leader()
-    group.isolate(3)
-    group[1].transfer_leadership(3)
-    group.tick(1, 15)
-    return group[1].raft.transferee == 0
-
-
-@rule("L16")
-def is_lease_revoked_by_membership_change():
-    group = create_group_with_leader(lease_reads=True, dynamic=True)
-    group.tick_all(2)
-    raft = group[1].raft
-    assert raft.reads.lease_from > NO_LEASE
-    reads.on_members_changed(raft)
-    return raft.reads.lease_from == NO_LEASE
 
 
 @rule("L18")

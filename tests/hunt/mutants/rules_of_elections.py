@@ -5,9 +5,8 @@ from __future__ import annotations
 from simswarm.swarm.base.effects import Outbox
 from simswarm.swarm.base.records import frame_file
 from simswarm.swarm.base.time import Now
-from simswarm.swarm.raft import HardState, Role
+from simswarm.swarm.raft import HardState
 from simswarm.swarm.raft.messages import (
-    AppendEntries,
     LeaderHeartbeat,
     PreVote,
     PreVoteReply,
@@ -45,32 +44,6 @@ def is_vote_stored_atomically_with_term():
         for cut in range(len(records) - 1)
     ]
     return all(state in (HardState(1, 1, 0), HardState(2, 3, 0)) for state in states)
-
-
-@rule("E12")
-def is_stale_pre_vote_rejected():
-    return list_grants(deliver(member(term=3), PreVote(2, 2, 1, 0, 0))) == [False]
-
-
-@rule("E14")
-def is_vote_request_ignored_under_live_leader():
-    node = member()
-    deliver(node, LeaderHeartbeat(1, 2, 1, 0), RequestVote(5, 3, 1, 9, 4))
-    return node.raft.term == 1
-
-
-@rule("E21")
-def is_repeated_vote_request_granted():
-    node = member()
-    deliver(node, RequestVote(1, 2, 1, 0, 0))
-    return list_grants(deliver(node, RequestVote(1, 2, 1, 0, 0))) == [True]
-
-
-@rule("E30")
-def is_candidate_demoted_by_append():
-    node = create_candidate()
-    node.step(AppendEntries(1, 2, 1, 0, 0, 0))
-    return node.raft.role is Role.FOLLOWER
 
 
 @rule("E31")

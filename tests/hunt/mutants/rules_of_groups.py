@@ -10,7 +10,6 @@ from simswarm.swarm.raft import (
     RawNode,
     Role,
     Snapshot,
-    candidate,
 )
 from simswarm.swarm.raft import membership as members
 from simswarm.swarm.raft.config import RaftConfig
@@ -56,13 +55,6 @@ def create_unacknowledged_leader(terms=(), **settings):
 
 
 # ── snapshots ────────────────────────────────────────────────────────────────────────────────
-
-
-@rule("N01")
-def is_log_retained_after_snapshot():
-    node = member(terms=(1, 1, 1))
-    install(node, 2, 1)
-    return node.raft.last_index == 3
 
 
 @rule("N17")
@@ -171,8 +163,3 @@ def is_demoted_voter_a_learner():
 @rule("M19")
 def is_inherited_log_treated_as_pending_change():
     return create_unacknowledged_leader((1, 1), dynamic=True).raft.pending_change == 2
-
-
-@rule("M20")
-def is_non_voter_barred_from_campaigning():
-    return not candidate.may_campaign(member(4, (1, 2, 3), dynamic=True).raft)

@@ -32,12 +32,6 @@ def is_commit_limited_to_matched_entries():
     return node.raft.commit == 1
 
 
-@rule("R04")
-def is_acknowledgement_limited_to_matched_entries():
-    (answer,) = deliver(member(terms=(1, 1)), AppendEntries(2, 2, 1, 1, 1, 0))
-    return answer.index == 1
-
-
 def list_probes_after_divergence():
     node, first = create_unacknowledged_leader(terms=(1, 2, 2, 2, 2))
     (probe,) = [m for m in first if isinstance(m, AppendEntries) and m.target == 2]

@@ -39,10 +39,10 @@ def test_n13_sends_a_snapshot_with_an_index_that_is_one_too_high():
 def test_a_planted_bug_is_always_removed_afterwards():
     with pytest.raises(ZeroDivisionError):
         fail_with_a_bug_planted()
-    assert RULES["E21"]()
+    assert RULES["E31"]()
 
 
 def fail_with_a_bug_planted():
-    with planted("E21"):
-        assert not RULES["E21"]()
+    with planted("E31"):
+        assert not RULES["E31"]()
         raise ZeroDivisionError

@@ -98,7 +98,12 @@ def _clamp_submitted_index(original: Any, log: Log) -> Any:
 @bug(
     "D15",
     "entries that replace others are not written",
-    caught_by=(*PREMATURE_DURABILITY, "log matching", "state machine safety"),
+    caught_by=(
+        "followers store what matches",
+        *PREMATURE_DURABILITY,
+        "log matching",
+        "state machine safety",
+    ),
     changes="swarm.raft.log.Log._truncate",
     also={**UNCHECKED, "swarm.raft.log.Log.take_unwritten": _clamp_submitted_index},
     rule="a write at an index replaces all stored entries from there on",

@@ -60,7 +60,7 @@ def _refuse_vote(raft: Raft, message: RequestVote) -> None:
 @bug(
     "E10",
     "granting a pre-vote restarts the election timeout",
-    caught_by=NO_LEADER_ELECTED,
+    caught_by=("election timers restart for a reason", *NO_LEADER_ELECTED),
     changes="swarm.raft.candidate.on_pre_vote",
     rule="only a granted vote or a message from the leader resets the timer",
     report="https://github.com/hashicorp/raft/pull/609",
@@ -86,7 +86,7 @@ bug(
 @bug(
     "E13",
     "an old leader doesn't learn of a higher term",
-    caught_by=("members catch up", "progress", "a leader is elected"),
+    caught_by=("deposed leaders are told", "members catch up", "progress", "a leader is elected"),
     changes="swarm.raft.step._on_stale_term_message",
     rule="with leader stickiness, a member in a higher term must answer the leader",
     report="https://github.com/etcd-io/raft/blob/main/raft.go",
@@ -126,7 +126,7 @@ def _use_constant_election_timeout(original: Any, raft: Raft, term: int) -> None
 @bug(
     "E18",
     "a learner that hasn't yet applied its own promotion refuses to vote",
-    caught_by=NO_LEADER_ELECTED,
+    caught_by=("deserved votes are granted", *NO_LEADER_ELECTED),
     changes="swarm.raft.follower.on_vote_request, swarm.raft.candidate.on_pre_vote",
     rule="members vote regardless of their view of the membership",
     report="https://github.com/etcd-io/raft/blob/main/testdata/campaign_learner_must_vote.txt",
@@ -163,7 +163,12 @@ bug(
 bug(
     "E29",
     "a leader that has lost contact with a majority doesn't step down",
-    caught_by=("progress", "a leader is elected", "members catch up"),
+    caught_by=(
+        "leaders without a quorum step down",
+        "progress",
+        "a leader is elected",
+        "members catch up",
+    ),
     changes="swarm.raft.leader._check_quorum_active",
     rule="THESIS 6.2: CheckQuorum",
     report="https://blog.cloudflare.com/a-byzantine-failure-in-the-real-world/",
@@ -194,7 +199,7 @@ bug(
 bug(
     "E32",
     "refusing a vote restarts the election timeout",
-    caught_by=NO_LEADER_ELECTED,
+    caught_by=("election timers restart for a reason", *NO_LEADER_ELECTED),
     changes="swarm.raft.follower.on_vote_request",
     rule="PAPER fig. 2: granting a vote resets the timer, refusing doesn't",
 )(set_attributes_after_call(election_elapsed=0))
@@ -203,7 +208,12 @@ bug(
 @bug(
     "E33",
     "a vote is not cleared when a new term begins",
-    caught_by=(*NO_LEADER_ELECTED, "no impossible state (AssertionError)"),
+    caught_by=(
+        "a vote lasts for its term",
+        "deserved votes are granted",
+        *NO_LEADER_ELECTED,
+        "no impossible state (AssertionError)",
+    ),
     changes="swarm.raft.raft.Raft._reset",
     rule="PAPER fig. 2: a new term begins without a vote",
 )
@@ -233,7 +243,7 @@ def _write_vote_and_term_separately(
 bug(
     "E04",
     "stepping down within a term forgets the vote",
-    caught_by=UNSAFE_VOTES,
+    caught_by=("a vote lasts for its term", *UNSAFE_VOTES),
     changes="swarm.raft.raft.Raft.become_follower",
     rule="PAPER 5.2: one vote a term",
     report="https://github.com/ktoso/akka-raft/issues/56",
@@ -244,7 +254,7 @@ bug(
 @bug(
     "E06",
     "grants of earlier terms are counted",
-    caught_by=WRONG_MAJORITY,
+    caught_by=("outdated messages change nothing", *WRONG_MAJORITY),
     changes="swarm.raft.step._on_stale_term_message",
     rule="PAPER 5.1: stale terms are rejected",
     report="https://github.com/ktoso/akka-raft/issues/45",
@@ -259,7 +269,7 @@ def _count_votes_from_earlier_terms(original: Any, raft: Raft, message: RaftMess
 bug(
     "E08",
     "asking for pre-votes clears the vote",
-    caught_by=UNSAFE_VOTES,
+    caught_by=("a vote lasts for its term", *UNSAFE_VOTES),
     changes="swarm.raft.raft.Raft.become_precandidate",
     rule="THESIS 9.6: a pre-vote changes no state",
     report="https://github.com/canonical/raft/issues/196",
@@ -291,7 +301,7 @@ def _count_all_votes(_: Any, votes: Mapping[int, bool], voters: tuple[int, ...])
 @bug(
     "E17",
     "learners are asked for votes, and counted",
-    caught_by=WRONG_MAJORITY,
+    caught_by=("candidates ask every voter", *WRONG_MAJORITY),
     changes="swarm.raft.raft.Raft.adopt",
     also={"swarm.raft.quorum._tally_voter_set": _count_all_votes},
     rule="THESIS 4.2.1: non-voting members don't vote",
@@ -305,7 +315,7 @@ def _count_learner_votes(original: Any, raft: Raft, membership: Membership) -> N
 bug(
     "E22",
     "every candidate's log is considered up to date",
-    caught_by=WRONG_LEADERS,
+    caught_by=("only up-to-date logs get votes", *WRONG_LEADERS),
     changes="swarm.raft.log.Log.is_up_to_date",
     rule="PAPER 5.4.1",
     rare=True,
@@ -315,7 +325,7 @@ bug(
 @bug(
     "E24",
     "a follower votes twice in one term",
-    caught_by=UNSAFE_VOTES,
+    caught_by=("only free votes are granted", *UNSAFE_VOTES),
     changes="swarm.raft.follower.on_vote_request",
     rule="PAPER 5.2: one vote a term, first come first served",
     rare=True,
@@ -329,7 +339,7 @@ def _vote_twice_in_one_term(original: Any, raft: Raft, message: RequestVote) -> 
 @bug(
     "E25",
     "a candidate that starts another election keeps its term",
-    caught_by=UNSAFE_VOTES,
+    caught_by=("a vote lasts for its term", "candidates ask every voter", *UNSAFE_VOTES),
     changes="swarm.raft.raft.Raft.become_candidate",
     rule="PAPER 5.2: a candidate increments its term",
 )
@@ -358,7 +368,7 @@ def _request_votes_before_own_vote_is_durable(
 @bug(
     "E27",
     "a candidate also votes for a rival candidate",
-    caught_by=UNSAFE_VOTES,
+    caught_by=("only free votes are granted", *UNSAFE_VOTES),
     changes="swarm.raft.follower.on_vote_request",
     rule="PAPER 5.2: a candidate votes for itself",
 )
@@ -392,7 +402,7 @@ bug(
 @bug(
     "E34",
     "the target of a leadership transfer starts with a pre-vote, which the others refuse",
-    caught_by=("every voter can lead",),
+    caught_by=("targets start an election at once", "every voter can lead"),
     changes="swarm.raft.candidate.on_timeout_now",
     rule="THESIS 3.10: the target starts an election at once",
     report="https://github.com/canonical/raft/pull/205",

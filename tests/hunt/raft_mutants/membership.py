@@ -86,7 +86,11 @@ bug(
 @bug(
     "M05",
     "in a joint configuration, only the new voters form the quorum",
-    caught_by=SPLIT_BRAIN,
+    caught_by=(
+        "elections follow a pre-vote",
+        "leaders commit only what a quorum stores",
+        *SPLIT_BRAIN,
+    ),
     changes="swarm.raft.quorum.tally",
     also={"swarm.raft.raft.Raft.track_members": set_attributes_after_call(outgoing_voting=())},
     rule="THESIS 4.3: separate majorities from both configurations",
@@ -214,7 +218,11 @@ bug(
 @bug(
     "M16",
     "learners' acknowledgements count",
-    caught_by=SPLIT_BRAIN,
+    caught_by=(
+        "leaders commit only what a quorum stores",
+        "leaders commit what a quorum stores",
+        *SPLIT_BRAIN,
+    ),
     changes="swarm.raft.raft.Raft.track_members",
     rule="THESIS 4.2.1: a learner is not counted for commitment",
 )
@@ -228,7 +236,11 @@ def _count_learners_for_commit(original: Any, raft: Raft) -> None:
 @bug(
     "M17",
     "the old majority is enough after a voter is added",
-    caught_by=SPLIT_BRAIN,
+    caught_by=(
+        "leaders commit only what a quorum stores",
+        "leaders commit what a quorum stores",
+        *SPLIT_BRAIN,
+    ),
     changes="swarm.raft.leader.maybe_commit",
     rule="THESIS 4.1: majorities of the current configuration",
 )

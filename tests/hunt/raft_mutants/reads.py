@@ -121,7 +121,7 @@ def _is_leader(raft: Raft) -> bool:
 bug(
     "L01",
     "a new leader serves reads before it has committed an entry of its term",
-    caught_by=STALE,
+    caught_by=("forwarded reads are confirmed", "served reads are confirmed", *STALE),
     changes="swarm.raft.reads._has_committed_in_term",
     rule="THESIS 6.4: wait for an entry of the own term to be committed",
     report="https://github.com/etcd-io/etcd/issues/7331",
@@ -131,7 +131,7 @@ bug(
 bug(
     "L02",
     "a leader serves reads without confirming its leadership",
-    caught_by=STALE,
+    caught_by=("forwarded reads are confirmed", "served reads are confirmed", *STALE),
     changes="swarm.raft.reads._accept_read",
     rule="THESIS 6.4: exchange heartbeats with a majority first",
     rare=True,
@@ -141,7 +141,7 @@ bug(
 @bug(
     "L03",
     "a response to an earlier heartbeat round counts for the current round",
-    caught_by=STALE,
+    caught_by=("forwarded reads are confirmed", "served reads are confirmed", *STALE),
     changes="swarm.raft.reads.on_probe_reply",
     rule="THESIS 6.4: only a heartbeat round that began after the read request counts",
     report="https://github.com/etcd-io/etcd/pull/10864",
@@ -156,7 +156,7 @@ def _accept_stale_heartbeat_response(_: Any, raft: Raft, message: ReadProbeReply
 @bug(
     "L04",
     "a read is answered before its index is applied",
-    caught_by=STALE,
+    caught_by=("served reads are confirmed", *STALE),
     changes="swarm.raft.reads.take_finished_reads",
     rule="THESIS 6.4: wait until the state machine has advanced that far",
 )
@@ -172,7 +172,7 @@ def _serve_read_before_apply(_: Any, raft: Raft) -> tuple[ReadState, ...]:
 bug(
     "L05",
     "time in which a member was paused doesn't count against its lease",
-    caught_by=STALE,
+    caught_by=("a quorum grants each lease", *STALE),
     changes="swarm.raft.rawnode.RawNode.report_missed_ticks",
     rule="THESIS 6.4.1: leases depend on accurate clocks",
     report="https://github.com/etcd-io/etcd/issues/6005",
@@ -182,7 +182,7 @@ bug(
 @bug(
     "L06",
     "a lease starts at the response instead of the request",
-    caught_by=STALE,
+    caught_by=("a quorum grants each lease", *STALE),
     changes="swarm.raft.reads._complete_confirmed_reads",
     rule="THESIS 6.4.1: a lease is measured from the start of the heartbeat round",
     report="https://github.com/tikv/tikv/issues/964",
@@ -197,7 +197,7 @@ def _start_lease_at_response(original: Any, raft: Raft) -> None:
 @bug(
     "L07",
     "a lease outlives a leadership transfer",
-    caught_by=STALE,
+    caught_by=("a quorum grants each lease", *STALE),
     changes="swarm.raft.reads.has_lease",
     rule="no lease after another member was told to campaign",
     report="https://github.com/databendlabs/openraft/issues/1747",
@@ -213,7 +213,7 @@ def _keep_lease_after_transfer(original: Any, raft: Raft) -> bool:
 bug(
     "L08",
     "a transfer that fails never ends",
-    caught_by=STUCK,
+    caught_by=("active leaders accept proposals", *STUCK),
     changes="swarm.raft.leader.transfer",
     rule="THESIS 3.10: a transfer is aborted after an election timeout",
     report="https://github.com/hashicorp/raft/issues/696",
@@ -253,7 +253,7 @@ def _drop_read_at_new_leader(original: Any, raft: Raft, read: PendingRead) -> No
 @patched_bug(
     "L15",
     "learners count toward the quorum that confirms a read",
-    caught_by=STALE,
+    caught_by=("served reads are confirmed", *STALE),
     changes="swarm.raft.reads._complete_confirmed_reads",
     rule="THESIS 6.4: a majority of the voters",
     report="https://github.com/etcd-io/etcd/pull/10864",
@@ -291,7 +291,7 @@ bug(
 @bug(
     "L17",
     "a lease never expires",
-    caught_by=STALE,
+    caught_by=("a quorum grants each lease", *STALE),
     changes="swarm.raft.reads.has_lease",
     rule="THESIS 6.4.1: a lease lasts an election timeout minus the clock drift",
     report="https://github.com/tikv/tikv/issues/964",
@@ -304,7 +304,7 @@ def _never_expire_lease(_: Any, raft: Raft) -> bool:
 @bug(
     "L18",
     "restarted members grant votes during a lease that they had granted",
-    caught_by=STALE,
+    caught_by=("live leaders keep their followers", *STALE),
     changes="swarm.raft.raft.Raft.in_lease",
     rule="a granted lease remains binding across restarts and terms",
 )
@@ -319,7 +319,7 @@ def _forget_granted_lease_on_restart(_: Any, raft: Raft) -> bool:
 @bug(
     "L19",
     "a follower serves a read at its own commit index instead of forwarding it",
-    caught_by=STALE,
+    caught_by=("served reads are confirmed", *STALE),
     changes="swarm.raft.reads.start_read",
     rule="THESIS 6.4: a follower asks the leader for a read index",
 )

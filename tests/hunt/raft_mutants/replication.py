@@ -50,7 +50,7 @@ def _accept_stale_rejections(
 bug(
     "R08",
     "no empty entry at the start of a term",
-    caught_by=STALLED,
+    caught_by=("a term begins with an entry", *STALLED),
     changes="swarm.raft.leader.start_leadership",
     rule="PAPER section 8: a no-op at the start of a term",
     report="https://github.com/RedisLabs/redisraft/pull/22",
@@ -142,7 +142,7 @@ def _send_heartbeat_without_commit_index(_: Any, raft: Raft) -> None:
 @bug(
     "R01",
     "a stale append truncates the follower's log",
-    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS),
+    caught_by=("followers store what matches", *WRONG_LOGS, *ASSERTION_FAILS),
     changes="swarm.raft.log.Log.merge",
     rule="PAPER fig. 2, AppendEntries 3: truncate only at a conflicting entry",
     report="https://github.com/ktoso/akka-raft/issues/66",
@@ -184,7 +184,13 @@ def _acknowledge_own_last_index(_: Any, raft: Raft, source: int, index: int) -> 
 @bug(
     "R11",
     "truncated entries remain in the in-memory log",
-    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS, "members catch up", "progress"),
+    caught_by=(
+        "followers store what matches",
+        *WRONG_LOGS,
+        *ASSERTION_FAILS,
+        "members catch up",
+        "progress",
+    ),
     changes="swarm.raft.log.Log._truncate",
     rule="cached indexes are truncated with the log",
     report="https://github.com/cockroachdb/cockroach/pull/63475",
@@ -200,7 +206,12 @@ def _keep_truncated_entries(_: Any, log: Log, index: int) -> None:
 @bug(
     "R12",
     "heartbeats carry the leader's commit index, even beyond the follower's match",
-    caught_by=("no conflict with committed entries", "state machine safety", *ASSERTION_FAILS),
+    caught_by=(
+        "heartbeats commit only what matches",
+        "no conflict with committed entries",
+        "state machine safety",
+        *ASSERTION_FAILS,
+    ),
     changes="swarm.raft.leader._send_heartbeats",
     rule="a heartbeat's commit index is at most the follower's match index",
     report="https://github.com/etcd-io/etcd/issues/13509",
@@ -213,7 +224,7 @@ def _send_heartbeat_with_uncapped_commit_index(_: Any, raft: Raft) -> None:
 @bug(
     "R17",
     "a conflicting entry is not deleted",
-    caught_by=WRONG_LOGS,
+    caught_by=("followers store what matches", *WRONG_LOGS),
     changes="swarm.raft.log.Log.merge",
     rule="PAPER fig. 2, AppendEntries 3: delete conflicting entries",
 )
@@ -224,7 +235,7 @@ def _keep_conflicting_entry(original: Any, log: Log, entries: Sequence[Entry]) -
 @bug(
     "R21",
     "appends from earlier terms are accepted",
-    caught_by=(*WRONG_LOGS, *ASSERTION_FAILS),
+    caught_by=("outdated messages change nothing", *WRONG_LOGS, *ASSERTION_FAILS),
     changes="swarm.raft.step._on_stale_term_message",
     rule="PAPER fig. 2, AppendEntries 1",
 )
@@ -239,7 +250,7 @@ def _accept_stale_appends(original: Any, raft: Raft, message: RaftMessage) -> No
 @bug(
     "R22",
     "acknowledgements of earlier terms are counted",
-    caught_by=(*WRONG_COMMITS, *WRONG_LOGS, *ASSERTION_FAILS),
+    caught_by=("outdated messages change nothing", *WRONG_COMMITS, *WRONG_LOGS, *ASSERTION_FAILS),
     changes="swarm.raft.step._on_stale_term_message",
     rule="PAPER 5.1: stale terms are rejected",
     report="https://github.com/etcd-io/raft/blob/main/testdata/"
@@ -256,7 +267,12 @@ def _count_stale_acknowledgements(original: Any, raft: Raft, message: RaftMessag
 @bug(
     "R23",
     "sent entries count as replicated",
-    caught_by=(*WRONG_COMMITS, *ASSERTION_FAILS),
+    caught_by=(
+        "leaders commit only what a quorum stores",
+        "match indexes are acknowledged",
+        *WRONG_COMMITS,
+        *ASSERTION_FAILS,
+    ),
     changes="swarm.raft.progress.Progress.on_sent",
     rule="PAPER fig. 2: matchIndex is known to be replicated",
 )

@@ -59,7 +59,7 @@ MAX_SNAPSHOT_BYTES = 256
 @bug(
     "N02",
     "conflicting entries stay in the log after a snapshot",
-    caught_by=DATA_LOSS,
+    caught_by=("snapshots replace other logs", *DATA_LOSS),
     changes="swarm.raft.log.Log.restore",
     rule="PAPER fig. 13, InstallSnapshot 7: discard the entire log",
     report="https://github.com/databendlabs/openraft/pull/753",
@@ -105,7 +105,7 @@ def _store_initial_membership_in_snapshots(patch: Patch) -> None:
 @bug(
     "N05",
     "a compacted log accepts an append at index 0",
-    caught_by=DATA_LOSS,
+    caught_by=("followers store what matches", *DATA_LOSS),
     changes="swarm.raft.follower.on_append",
     rule="PAPER fig. 2, AppendEntries 2: the consistency check applies at index 0 too",
     report="https://github.com/RedisLabs/raft/issues/49",
@@ -124,7 +124,7 @@ def _accept_any_append_at_index_zero(original: Any, raft: Raft, message: AppendE
 bug(
     "N06",
     "the term of the last compacted entry is forgotten",
-    caught_by=(*DATA_LOSS, *STALLED),
+    caught_by=("candidates ask every voter", "snapshots replace other logs", *DATA_LOSS, *STALLED),
     changes="swarm.raft.log.Log.term_at",
     rule="PAPER section 7: last included term",
     report="https://github.com/hashicorp/raft/issues/86",
@@ -229,7 +229,7 @@ def _send_snapshot_with_index_off_by_one(
 @bug(
     "N14",
     "a snapshot whose last term differs counts as a prefix of the log",
-    caught_by=DATA_LOSS,
+    caught_by=("snapshots replace other logs", *DATA_LOSS),
     changes="swarm.raft.follower.on_snapshot",
     rule="PAPER fig. 13, InstallSnapshot 6: same index and term",
 )

@@ -40,11 +40,14 @@ def _has_heard_quorum(step: Step[Input], since: int) -> bool:
     return is_quorum(step.after.membership, [step.id, *active])
 
 
-@rule("only leaders act as leaders", sends=(*LEADER_MESSAGES, TimeoutNow), leading=False)
+@rule("only leaders act as leaders", sends=(*LEADER_MESSAGES, TimeoutNow))
 def check_sender(step: Step[Input]) -> str | None:
     """Allow a leader's messages only from the leader of their term (section 5.2)."""
+    before, after = step.before, step.after
+    if after.role is LEADER or (before.role is LEADER and before.term == after.term):
+        return None
     kinds = ", ".join(dict.fromkeys(type(message).__name__ for message in step.sent))
-    return f"sent {kinds}, but doesn't lead term {step.after.term}"
+    return f"sent {kinds}, but doesn't lead term {after.term}"
 
 
 @rule("a term begins with an entry", leading=True, transition=True)
