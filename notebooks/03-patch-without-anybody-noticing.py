@@ -26,10 +26,6 @@ simswarm: 1
 name: patch-night
 begin: converged
 cluster: {managers: 1, workers: 3}
-images:
-  "shop:1": {listen: 2s}
-  "shop:2": {listen: 2s}
-  "shop:3": {listen: 2s, healthy: never, sigterm: ignore}
 stack:
   services:
     shop:
@@ -39,6 +35,7 @@ stack:
 traffic: [{to: shop, rate: 10/s, entry: managers}]
 """
 UPDATE = """
+images: {"shop:1": {listen: 2s}, "shop:2": {listen: 2s}}
 until: 40s
 events: [{id: update, at: 10s, update: {service: shop, image: "shop:2"}}]
 expect: [{name: no failed requests, availability: {service: shop, failed_requests: 0}}]
@@ -106,6 +103,7 @@ SETTINGS = HEALTH_CHECK | {
     "stack.services.shop.deploy.update_config": {"order": "stop-first"},
 }
 NIGHT = """
+images: {"shop:1": {listen: 2s}, "shop:3": {listen: 2s, healthy: never, sigterm: ignore}}
 events:
   - {id: night, at: 5s, patch: {target: workers, down: 15s}}
   - {id: deploy, after: night + 5s, update: {service: shop, image: "shop:3"}}

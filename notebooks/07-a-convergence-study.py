@@ -125,10 +125,11 @@ election_times.round(1)
 #
 # Any [networkx](https://networkx.org) graph can be the physical network: each vertex becomes a rack with one node, and each edge
 # becomes a link. Here, each link has a latency of 100 ms. The scenario adds a task, and waits until no node's tables differ from the
-# running containers. A function measures the time from the start of the container until then.
+# running containers. The event `started` marks the start of the container, and the expectation measures the time from there.
+# If a run ends before gossip has finished, its time is censored: `inf`, with a lower bound in the column `eventually.waited`.
 
 # %%
-KNOWN = "services.web.running == 2 && nodes.all(n, nodes[n].gossip_mismatch == '')"
+KNOWN = "nodes.all(n, nodes[n].gossip_mismatch == '')"
 
 
 def build_scenario(graph):
@@ -141,20 +142,16 @@ def build_scenario(graph):
         "begin": "converged",
         "cluster": {"managers": 1, "workers": len(graph) - 1, "topology": topology},
         "stack": {"services": {"web": {"image": "nginx", "ports": ["80:80"]}}},
-        "events": [{"id": "scale", "at": "1s", "scale": {"web": 2}}],
-        "expect": [{"eventually": KNOWN, "after": "scale"}],
+        "events": [
+            {"at": "1s", "scale": {"web": 2}},
+            {"id": "started", "when": "services.web.healthy == 2", "note": "the new task runs"},
+        ],
+        "expect": [{"eventually": KNOWN, "after": "started"}],
     }
 
 
-def gossip_time(run):
-    """Return the seconds from the start of the new container until all nodes knew of it."""
-    records = run.trace.records("engine.container")
-    started = max(record.t for record in records if record.action == "start")
-    return run.expectations[0].at - started
-
-
 def measure_gossip(graph):
-    return simswarm.sweep(build_scenario(graph), seeds=5, measure={"gossip": gossip_time})
+    return simswarm.sweep(build_scenario(graph), seeds=5)
 
 
 graphs = {"complete": nx.complete_graph(8), "ring": nx.cycle_graph(8), "line": nx.path_graph(8)}
@@ -162,7 +159,9 @@ gossip_runs = pd.concat(
     pd.DataFrame(measure_gossip(graph)).assign(graph=name, diameter=nx.diameter(graph))
     for name, graph in graphs.items()
 )
-gossip_times = gossip_runs.groupby(["diameter", "graph"])["gossip"].agg(["min", "median", "max"])
+gossip_times = gossip_runs.groupby(["diameter", "graph"])["eventually"].agg(
+    ["min", "median", "max"]
+)
 gossip_times.round(2)
 
 # %% [markdown]
@@ -219,11 +218,11 @@ def check_exercises(slowest, start_gap, shortcuts):
     converged = run.expectations[0].measured
     ring = nx.cycle_graph(8)
     ring.add_edges_from(shortcuts[:4])
-    goal = 0.8 * gossip_runs.query("graph == 'ring'")["gossip"].median()
+    goal = 0.8 * gossip_runs.query("graph == 'ring'")["eventually"].median()
     return {
         "exercise 1": bool(np.isclose(converged, deploy_runs["converged"].max())),
         "exercise 2": converged / 2 < start_gap(run) < converged,
-        "exercise 3": bool(shortcuts and np.median(measure_gossip(ring)["gossip"]) <= goal),
+        "exercise 3": bool(shortcuts and np.median(measure_gossip(ring)["eventually"]) <= goal),
     }
 
 
