@@ -14,12 +14,24 @@ def _check_read_index(step: Step[Input], read: ReadKey, index: Index) -> str | N
     allowed = "served a read" if read[0] == step.id else f"allowed a read on m{read[0]}"
     lowest = step.ledger.confirmed_reads.get(read)
     if lowest is None:
-        return f"{allowed}, but no quorum has confirmed the leader since that read began"
+        return f"{allowed}, but {_explain_missing_confirmation(step, read)}"
     if index < lowest:
         return f"{allowed} at index {index}, although entry {lowest} may have been committed"
     if index > step.after.commit:
         return f"{allowed} at the uncommitted index {index}"
     return None
+
+
+def _explain_missing_confirmation(step: Step[Input], read: ReadKey) -> str:
+    leadership = step.ledger.leadership
+    if (waiting := leadership.unconfirmed_reads.get(read)) is None:
+        return "no leader has confirmed it"
+    followers = sorted(leadership.followers.items())
+    rounds = ", ".join(f"m{id}: {follower.round}" for id, follower in followers)
+    return (
+        f"that read needs a quorum's responses to probe round {waiting.earlier_round + 1}, the "
+        f"first after it began (latest responses: {rounds})"
+    )
 
 
 @rule("served reads are confirmed", Batch)
