@@ -11,17 +11,18 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import inf
 from operator import attrgetter
 from textwrap import shorten, wrap
 from typing import TYPE_CHECKING, NamedTuple
 
-from simswarm.report.facts.history import RunHistory, ServiceCount
+from simswarm.report.facts.history import FaultSpan, RoleSpan, RunHistory, ServiceCount
 from simswarm.report.plots.canvas import MAX_CAPTION_LINES, Canvas
 from simswarm.report.plots.figure import COLOURS, FAULT, Cell, Drawing
 from simswarm.report.sentences import describe_fault_span, truncate_to_one_line
 from simswarm.swarm.base.time import SECOND, Instant
+from simswarm.swarm.base.trace.faults import ProcessPaused
 from simswarm.swarm.base.trace.nodes import ConfigDelivered
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.trace.scenario import CallEnded, EventFired, SwarmConverged
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
 ROLES = {"follower": COLOURS[5], "candidate": COLOURS[4], "leader": COLOURS[0]}
+PAUSED = "0.85"
 VERSIONS = (COLOURS[0], COLOURS[2], COLOURS[3], COLOURS[4])
 HATCHES = ("", "///", "...")
 MAX_PANELS = 6
@@ -124,46 +126,73 @@ def _draw_counts_by_image(
     axes.locator_params("y", integer=True, nbins=5)
 
 
+class _RoleBar(NamedTuple):
+    node: str
+    role: str
+    """A Raft role, or `frozen` or `paused`."""
+    term: int
+    start: float
+    stop: float
+
+
+def _split_at_pauses(span: RoleSpan, faults: Iterable[FaultSpan], end: float) -> Iterator[_RoleBar]:
+    """Yield the parts of a role. A paused manager keeps its role, but doesn't act in it."""
+    start, stop = _to_seconds(span.start, end), _to_seconds(span.end, end)
+    for fault in faults:
+        pause = fault.record
+        if isinstance(pause, ProcessPaused) and pause.node == span.node:
+            begin = min(max(_to_seconds(fault.start, end), start), stop)
+            yield _RoleBar(span.node, span.role, span.term, start, begin)
+            start = min(max(_to_seconds(fault.end, end), begin), stop)
+            state = "frozen" if pause.machine else "paused"
+            yield _RoleBar(span.node, state, span.term, begin, start)
+    yield _RoleBar(span.node, span.role, span.term, start, stop)
+
+
 def plot_raft_roles(
     records: Iterable[TraceRecord], end: float, *, ax: Axes | None = None
 ) -> Drawing:
     """Plot when each manager was follower, candidate or leader, with faults shaded."""
+    history = RunHistory(records)
     spans = [
-        (span, start, stop)
-        for span in sorted(RunHistory(records).roles, key=attrgetter("node"))
-        if (start := _to_seconds(span.start, end)) < (stop := _to_seconds(span.end, end))
+        part
+        for span in sorted(history.roles, key=attrgetter("node"))
+        for part in _split_at_pauses(span, history.faults, end)
+        if part.start < part.stop
     ]
-    nodes = sorted({span.node for span, _, _ in spans}, reverse=True)
+    nodes = sorted({span.node for span in spans}, reverse=True)
     canvas = Canvas("Raft roles of the managers", ax, height=1.2 + 0.5 * max(len(nodes), 1))
     axes = canvas.axes
     mark_events(canvas, records, end)
-    for span, start, stop in spans:
+    size = canvas.get_font_size(8)
+    for span in spans:
         lane = nodes.index(span.node)
         role = span.role.removeprefix("pre")
-        width = stop - start
+        start, width = span.start, span.stop - span.start
         axes.barh(
             lane,
             width,
             left=start,
             height=0.6,
-            color=ROLES[role],
+            color=ROLES.get(role, PAUSED),
             edgecolor="white",
             linewidth=0.5,
         )
         room = canvas.width * width / end  # in points
-        if room > 11:
+        if role not in ROLES and room > 40:
+            axes.text(start + width / 2, lane, role, ha="center", va="center", fontsize=size)
+        elif role in ROLES and room > 11:
             term = f"term {span.term}" if room > 40 else str(span.term)
             colour = "white" if role == "leader" else "black"
             middle = start + width / 2
-            size = canvas.get_font_size(8)
             axes.text(middle, lane, term, ha="center", va="center", color=colour, fontsize=size)
     axes.set_yticks(range(len(nodes)), nodes)
     for role, colour in ROLES.items():
         axes.plot([], [], color=colour, linewidth=6, label=role)
     canvas.add_side_legend(axes)
     rows: list[dict[str, Cell]] = [
-        {"node": span.node, "start": start, "end": stop, "role": f"{span.role}, term {span.term}"}
-        for span, start, stop in spans
+        {"node": node, "start": start, "end": stop, "role": f"{role}, term {term}"}
+        for node, role, term, start, stop in spans
     ]
     return canvas.finish(("node", "start", "end", "role"), rows)
 

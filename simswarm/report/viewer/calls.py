@@ -219,18 +219,18 @@ def _find_failing_edges(
 def _mark_open_requests(
     requests: Iterable[_FailedRequest], tracks: Iterable[Track[FailingEdge]], now: int
 ) -> list[Track[FailingEdge]]:
-    """Return a track for each flow that has a failing request at a time, but no mark yet.
+    """Return a track for each edge on which a flow's request is failing, but that has no mark yet.
 
     Failures that alternate with successes, or end in a late timeout, lie between the outages.
     """
     states = (next((edge for t, edge in reversed(track) if t <= now), None) for track in tracks)
-    marked = {edge.flow for edge in states if edge is not None}
-    unmarked = {
-        edge.flow: edge
+    marked = {(edge.flow, edge.caller, edge.callee) for edge in states if edge is not None}
+    failing = {
+        (edge.flow, edge.caller, edge.callee): edge
         for sent, failed, edge in requests
-        if sent <= now <= failed and edge.flow not in marked
+        if sent <= now <= failed
     }
-    return [[(now, edge), (now + 1, None)] for edge in unmarked.values()]
+    return [[(now, edge), (now + 1, None)] for key, edge in failing.items() if key not in marked]
 
 
 def _get_flow_and_edge(record: RequestFailed | FlowStateChanged) -> tuple[str, Box, Box]:

@@ -34,6 +34,7 @@ _SCRIPTS = (
     "raft_page.js",
     "main.js",
 )
+_WORST_FIRST = ("fail", "undecided", "pass")
 _SYMBOLS = """\
 <svg id="symbols" aria-hidden="true"><marker id="head" viewBox="0 0 8 8" refX="15" refY="4"
  markerUnits="userSpaceOnUse" markerWidth="8" markerHeight="8" orient="auto">
@@ -53,6 +54,10 @@ class Check:
     flow: str | None = None
     """The flow whose requests fail at that moment."""
     name: str = ""
+    service: str | None = None
+    """The service that an expectation is about."""
+    kind: str = ""
+    """An expectation's key in the scenario, such as `data_kept`."""
 
 
 @dataclass(frozen=True)
@@ -219,7 +224,8 @@ def _render_heading(heading: Heading) -> str:
     title = f'<span class="answer">{escape_html(heading.title)}</span>'
     parts = [f"<h1>{escape_html(heading.name)} {title}</h1>"]
     verdict = f"{_render_badge(heading.verdict)} {_render_prose(heading.summary)}"
-    details = [*map(_render_check, heading.checks), *map(escape_html, heading.notes)]
+    checks = sorted(heading.checks, key=lambda check: _WORST_FIRST.index(check.verdict))
+    details = [*map(_render_check, checks), *map(escape_html, heading.notes)]
     if heading.assumptions:
         verdict += (
             f' <span class="assumed">{plural(len(heading.assumptions), "assumed input")}</span>'
@@ -259,8 +265,8 @@ def _render_heading(heading: Heading) -> str:
 def _render_check(check: Check) -> str:
     link = ""
     if check.at is not None:
-        flow = f"&amp;flow={quote(check.flow, errors='replace')}" if check.flow else ""
-        link = f' <a href="#t={check.at:.9f}{flow}">at {check.at:.1f} s</a>'
+        address = f"#t={check.at:.9f}&amp;subject={quote(check.name, errors='replace')}"
+        link = f' <a class="jump" href="{address}">Go to {check.at:.1f} s</a>'
     phases = "" if check.phases is None else f"<br>{escape_html(check.phases)}"
     return f"{_render_badge(check.verdict)} {_render_prose(check.text)}{link}{phases}"
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from itertools import chain, repeat
 from math import inf
 from typing import Any
 
 from simswarm.check.invariant import describe_stopped_checkers
 from simswarm.report.phases import format_phases
-from simswarm.report.viewer.older_results import estimate_failure_time, estimate_premise_time
 from simswarm.report.viewer.page import Check, Heading
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.traffic import list_flow_names
@@ -19,6 +19,9 @@ from simswarm.swarm.base.time import Instant
 from simswarm.swarm.base.trace.consensus import RaftLogChanged
 from simswarm.swarm.base.trace.record import TraceRecord
 from simswarm.swarm.base.words import plural
+
+_AWAITING_KINDS = ("converged", "eventually", "leader_elected", "update")
+"""The expectations that pass at a moment. The others pass when their window is over."""
 
 
 @dataclass(frozen=True)
@@ -102,25 +105,11 @@ class Recording:
             ]
         reasons = ((invariant["name"], invariant.get("stopped", "")) for invariant in invariants)
         checks += [Check("undecided", line) for line in describe_stopped_checkers(reasons)]
-        checks += map(self._check_premise, self.result.get("unmet_premises", ()))
-        return [*checks, *map(self._check_expectation, self.result.get("expectations", ()))]
-
-    def _check_premise(self, premise: Mapping[str, Any]) -> Check:
-        is_dated = "failed_at" in premise
-        at = premise["failed_at"] if is_dated else estimate_premise_time(premise, self.records)
-        name = premise["name"]
-        return Check("undecided", f"{name}: {premise['message']}", at, name=name)
-
-    def _check_expectation(self, outcome: Mapping[str, Any]) -> Check:
-        is_dated = "failed_at" in outcome
-        return Check(
-            outcome["verdict"],
-            f"{outcome['name']}: {outcome['message']}",
-            outcome["failed_at"] if is_dated else estimate_failure_time(outcome, self.records),
-            format_phases(outcome.get("phases", {}), outcome["verdict"]),
-            outcome.get("failed_flow"),
-            outcome["name"],
-        )
+        checks += map(_check_premise, self.result.get("unmet_premises", ()))
+        outcomes = self.result.get("expectations", ())
+        # The result lists the expectations in the scenario's order.
+        services = [getattr(each.check, "service", None) for each in self.scenario.expect]
+        return [*checks, *map(_check_expectation, outcomes, chain(services, repeat(None)))]
 
     def _summarize_verdict(self) -> str:
         result = self.result
@@ -138,6 +127,25 @@ class Recording:
             or result.get("live", {}).get("undecided")
             or result.get("hunt", {}).get("verdict", "")
         )
+
+
+def _check_premise(premise: Mapping[str, Any]) -> Check:
+    name = premise["name"]
+    return Check("undecided", f"{name}: {premise['message']}", premise.get("failed_at"), name=name)
+
+
+def _check_expectation(outcome: Mapping[str, Any], service: str | None) -> Check:
+    has_moment = outcome["verdict"] != "pass" or outcome["kind"] in _AWAITING_KINDS
+    return Check(
+        outcome["verdict"],
+        f"{outcome['name']}: {outcome['message']}",
+        outcome.get("failed_at", outcome["at"]) if has_moment else None,
+        format_phases(outcome.get("phases", {}), outcome["verdict"]),
+        outcome.get("failed_flow"),
+        outcome["name"],
+        service,
+        outcome["kind"],
+    )
 
 
 def require_time_in_run(at: Instant | None, end: Instant) -> None:

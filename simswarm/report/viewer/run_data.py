@@ -104,13 +104,16 @@ class RunDataBuilder:
             ],
             "faults": [_pack_fault(fault) for fault in tracks.history.faults],
             "healthy": [
-                [name, _pack_series(series)]
+                [name, _pack_series(series), self._has_lane(name, series)]
                 for name, series in sorted(tracks.history.services.items())
-                if series.is_long_running and name not in scenario.one_shot_services
             ],
             "traffic": _summarize_traffic(scenario, self._traffic_records, end),
             "calls": build_call_graph(scenario, self._traffic_records, moments),
         }
+
+    def _has_lane(self, service: str, series: ServiceSeries) -> bool:
+        """Return False for a service whose containers are meant to end."""
+        return series.is_long_running and service not in self._scenario.one_shot_services
 
 
 def _pack_fault(fault: FaultSpan) -> tuple[int, int | None, str]:

@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Literal, NamedTuple, TypeVar
 
-from simswarm.report.facts.history import RunHistory
+from simswarm.report.facts.history import ContainerSpan, RunHistory
 from simswarm.report.facts.links import FaultyLinks, LinkRecord
 from simswarm.report.facts.quorum import QuorumRecord
 from simswarm.report.sentences import describe_disk_problems
@@ -35,10 +35,11 @@ from simswarm.swarm.base.trace.committed import (
 )
 from simswarm.swarm.base.trace.record import TraceRecord
 
-Status = Literal["waiting", "starting", "running", "stopping", "gone", "abandoned"]
+Status = Literal["waiting", "starting", "running", "stopping", "frozen", "gone", "abandoned"]
 """The displayed status of a task.
 
 - `stopping`: the container is running, but should be stopped.
+- `frozen`: the container does nothing, because its machine is frozen.
 - `gone`: the managers consider the task running, but it has no container.
 - `abandoned`: the task has no container and should be stopped, but its node hasn't reported that.
 """
@@ -90,6 +91,8 @@ class TaskView(NamedTuple):
     node: str
     detail: str
     """The task's state according to the managers, or the reason why it is waiting."""
+    is_working: bool = False
+    """True if it has a container that counts as healthy."""
 
 
 class TaskName(NamedTuple):
@@ -303,22 +306,15 @@ class Tracks:
     def _build_task_view(self, task: str) -> TaskView | None:
         belief = _find_last_change(self._committed["task", task], TaskStateChanged)
         container = self.history.running.get(task)
+        if container is not None:
+            return _view_container(container, belief)
         if belief is None:
-            if container is None:
-                return None
-            return TaskView("stopping", container.node, "unknown to the managers")
+            return None
         state = belief.to
         desired = belief.desired
         node = belief.assigned or ""
-        detail = f"state {state}, desired {desired}"
+        detail = _describe_belief(belief)
         is_wanted = desired in _WANTED
-        if container is not None:
-            if not is_wanted:
-                return TaskView("stopping", container.node, detail)
-            if not container.is_healthy:
-                status: Status = "stopping" if state == "running" else "starting"
-                return TaskView(status, container.node, f"{detail}, not healthy")
-            return TaskView("running", container.node, detail)
         if state == "running":
             return TaskView("gone" if is_wanted else "abandoned", node, detail)
         if not is_wanted:
@@ -338,6 +334,26 @@ class Tracks:
             track.pop()
         if state != (track[-1][1] if track else None):
             track.append((self._now, state))
+
+
+def _describe_belief(belief: TaskStateChanged | None) -> str:
+    if belief is None:
+        return "unknown to the managers"
+    return f"state {belief.to}, desired {belief.desired}"
+
+
+def _view_container(container: ContainerSpan, belief: TaskStateChanged | None) -> TaskView:
+    """Show a task that has a container. It counts in its service's series if it `is_working`."""
+    detail = _describe_belief(belief)
+    is_wanted = belief is not None and belief.desired in _WANTED
+    status: Status = "running" if is_wanted else "stopping"
+    if container.is_frozen:
+        status = "frozen"
+    elif not container.is_working:
+        detail += ", not healthy"
+        is_new = belief is not None and belief.to != "running"
+        status = "starting" if is_wanted and is_new else "stopping"
+    return TaskView(status, container.node, detail, container.is_working)
 
 
 def _find_last_change(changes: Sequence[CommittedRecord], cls: type[_Change]) -> _Change | None:

@@ -33,7 +33,13 @@ from simswarm.report.viewer import (
 from simswarm.swarm.base.time import MILLISECOND, SECOND
 from tests.audits.audited import InProcess, audited
 from tests.browsers import assert_accessible, open_chromium, serious_findings
-from tests.report.viewer.failed_runs import CRASH, FAILURE_PARTS, IS_IN_VIEW, run_shop
+from tests.report.viewer.failed_runs import (
+    CRASH,
+    FAILURE_PARTS,
+    IS_IN_VIEW,
+    run_many_sites,
+    run_shop,
+)
 from tools.pictures import ROOT, write_examples
 
 pytestmark = pytest.mark.slow
@@ -796,14 +802,6 @@ def test_a_failed_run_opens_with_the_failing_call_in_view(visit, events, options
     assert [part for part in FAILURE_PARTS if not tab.evaluate(IS_IN_VIEW, part)] == []
 
 
-def test_a_result_without_the_time_of_its_failure_opens_in_the_outage(visit):
-    recording = run_shop(CRASH, failed_requests="1%")._recording()
-    del recording.result["expectations"][0]["failed_at"]
-    tab = visit(build_swarm_page(recording))
-    assert 30 <= read_clock(tab) < 40
-    assert "api → db" in tab.inner_text(".causes")
-
-
 def test_an_undecided_release_opens_at_its_rollback(visit):
     run = simswarm.run("""\
 simswarm: 1
@@ -834,6 +832,94 @@ def test_a_cell_of_the_site_table_leads_to_its_outage(visit):
     assert_accessible(tab)
     press(tab, "h")
     expect(tab.locator(".sites")).to_be_hidden()
+
+
+@pytest.fixture(scope="module")
+def many_sites():
+    return run_many_sites()
+
+
+def assert_subject_in_view(tab, loss, site):
+    """Check that the headline has the table's cause, and that it and its service can be seen."""
+    cause = loss["cause"]
+    named = (cause and cause["service"]) or site
+    assert tab.locator(".box.subject title").all_text_contents() == [named]
+    headline = tab.inner_text(".sentence")
+    parts = [".sentence", ".box.subject"]
+    if cause:
+        failed = round(loss["lost"] + loss["accepted"])  # Each site gets one request per second.
+        assert re.match(
+            rf"requests of {site} fail: {cause['text']} \(without \w+: {failed} ", headline
+        )
+        if tab.viewport_size["width"] > 1000:
+            parts.append(".causes li")
+            assert named in tab.inner_text(".causes li")
+    assert [part for part in parts if not tab.evaluate(IS_IN_VIEW, part)] == [], headline
+
+
+def test_every_cell_shows_its_service_and_its_cause_also_after_a_reload(visit, many_sites):
+    tab = open_on_laptop(visit, many_sites.view())
+    turns = many_sites.result["turns"]
+    cells = [(turn, site, loss) for turn in turns for site, loss in turn["flows"].items()]
+    assert len(cells) >= 48
+    assert {"down", "entry", "old-address"} <= {
+        loss["cause"]["kind"] for *_, loss in cells if loss["cause"]
+    }
+    for number, (turn, site, loss) in enumerate(cells):
+        (node,) = turn["nodes"]
+        cell = tab.locator(f'.sites [aria-label^="{site}, {node}:"]')
+        cell.click()
+        assert_subject_in_view(tab, loss, site)
+        assert f"without {node}" in tab.inner_text(".sentence")
+        if number % 5 == 0:
+            tab.reload()
+            assert_subject_in_view(tab, loss, site)
+            expect(cell).to_be_in_viewport()
+        assert tab.locator(".sites [aria-current]").get_attribute(
+            "aria-label"
+        ) == cell.get_attribute("aria-label")
+    press(tab, ".")
+    assert tab.locator(".sites [aria-current], .subject").count() == 0
+
+
+def test_a_tap_on_a_cell_brings_its_answer_into_the_window_of_a_phone(visit, many_sites):
+    visit(many_sites.view()).set_viewport_size({"width": 360, "height": 700})
+    tab = visit(many_sites.view())
+    turn = max(many_sites.result["turns"], key=lambda turn: turn["flows"]["site11"]["lost"])
+    tab.locator(f'.sites [aria-label^="site11, {turn["nodes"][0]}:"]').click()
+    assert_subject_in_view(tab, turn["flows"]["site11"], "site11")
+    tab.reload()
+    assert_subject_in_view(tab, turn["flows"]["site11"], "site11")
+    assert_accessible(tab)
+
+
+def test_the_header_lists_failures_first_and_leads_to_lost_data(visit, many_sites):
+    tab = open_on_laptop(visit, many_sites.view())
+    tab.locator(".verdict summary").click()
+    verdicts = tab.locator(".verdict li .badge").all_inner_texts()
+    assert verdicts == sorted(verdicts)
+    assert {*verdicts} == {"FAIL", "PASS"}
+    assert tab.locator(".verdict li:has(.pass) a").count() == 0
+    expect(tab.locator("header .more")).to_be_in_viewport()
+    tab.locator(".verdict li", has_text="db11 keeps its data").locator("a").click()
+    tab.locator(".verdict summary").click()
+    tab.reload()
+    assert tab.inner_text(".sentence").startswith("db11 keeps its data: db11.1 started on ")
+    for part in (".node:has(.subject) h3", ".node .subject", ".node:has(.subject) .stored.alarm"):
+        assert tab.evaluate(IS_IN_VIEW, part), part
+    for line in tab.locator(".story .alarm", has_text="expectation").all_inner_texts():
+        assert not line.strip().endswith(":")
+
+
+def test_a_frozen_container_is_not_counted_in_any_part_of_the_page(visit):
+    run = simswarm.run(CALLS, 1, set={"events": [{"at": "3s", "freeze": "m1", "for": "10s"}]})
+    tab = visit(run.view(), "#t=8")
+    assert tab.inner_text(".services").count("0 of 1 running") == 2
+    assert "0 tasks running, 2 frozen" in tab.inner_text(".moment")
+    assert tab.locator(".node .task.frozen").count() == 2
+    assert {"web", "db"} <= {*tab.locator(".box.down title").all_text_contents()}
+    press(tab, "End")
+    assert tab.inner_text(".services").count("1 of 1 running") == 2
 
 
 def test_a_verdict_and_an_end_are_differences_which_predicting_hides(visit):

@@ -96,7 +96,12 @@ class CallGraph {
         ([x, y], n) =>
           `H${x - COLUMN_GAP}C${x - bend} ${stops[n][1]} ${x - bend} ${y} ${x - 7} ${y}`,
       );
-    const mark = `translate(${x1 - bend - 1} ${(stops.at(-2)[1] + y1) / 2})`;
+    // The mark is in the middle of the last curve, or on a long one about a row from its end.
+    const rise = stops.at(-2)[1] - y1;
+    const rest = Math.min(0.5, Math.sqrt(ROW_HEIGHT / (3 * Math.abs(rise))));
+    const [near, far] = [(1 - rest) ** 3, rest ** 3];
+    const x = x1 - bend + near * (bend - 7) - far * bend;
+    const mark = `translate(${x} ${y1 + rise * rest ** 2 * (3 - 2 * rest)})`;
     return { d: `M${x0 + width} ${y0}${curves.join("")}`, head: `translate(${x1} ${y1})`, mark };
   }
 
@@ -139,25 +144,41 @@ class CallGraph {
     );
   }
 
-  /** Scroll the graph, and the panel around it, to the first failing call and its callee. */
-  revealFirstBroken(panel) {
-    const mark = this.arrows[this.firstBroken].lastChild;
-    reveal(this.drawing, this.shapes[this.edges[this.firstBroken].callee]);
-    reveal(this.drawing, mark);
-    reveal(panel, mark);
+  /** Scroll the graph, and the panel around it, to the box and the call in `focus`; return the box. */
+  revealFocus(panel) {
+    const [box, edge] = this.focus;
+    // The box comes last, because it matters more if both don't fit.
+    for (const element of [this.arrows[edge]?.lastChild, this.shapes[box]].filter(Boolean)) {
+      reveal(this.drawing, element);
+      reveal(panel, element);
+    }
+    return this.shapes[box];
   }
 
   /**
-   * `running` returns the number of a service's running tasks, and that number in words. The causes
-   * of `firstFlow` are listed first.
+   * `running` returns the number of a service's running tasks, and that number in words. The calls
+   * of the selected `subject`, if there is one, are marked, and only its causes are listed.
    */
-  show(now, running, firstFlow) {
+  show(now, running, subject) {
+    const findBox = (name, isFlow) =>
+      this.boxes.findIndex((box) => box.name === name && box.is_flow === isFlow);
+    // Requests that never enter the swarm fail at their site's own box.
+    const named = subject?.service
+      ? findBox(subject.service, false)
+      : findBox(subject?.headline && subject.flow, true);
+    const rank = ([edge, flow]) => {
+      const { caller, callee } = this.edges[edge];
+      const isNamed = (this.boxes[named]?.is_flow ? caller : callee) === named;
+      return flow === subject?.flow ? 1 + isNamed : 0;
+    };
     const broken = this.breaks
       .map((track) => track[lastUpTo(track, now)]?.[1])
       .filter(Boolean)
-      .sort(([, a], [, b]) => (b === firstFlow) - (a === firstFlow));
-    this.firstBroken = broken[0]?.[0];
-    this.causeOfFirstFlow = broken.find(([, flow]) => flow === firstFlow)?.[2];
+      .sort((a, b) => rank(b) - rank(a));
+    const [edge, flow, cause] = broken[0] ?? [];
+    this.causeOfFlow = flow === subject?.flow && cause;
+    if (named >= 0) this.focus = [named, this.causeOfFlow ? edge : null];
+    else this.focus = broken.length > 0 && [this.edges[edge].callee, edge];
     this.arrows.forEach((arrow, n) =>
       arrow.classList.toggle(
         "broken",
@@ -170,13 +191,17 @@ class CallGraph {
         ? [fails ? 0 : 1, fails ? "requests fail" : "clients"]
         : running(name);
       this.shapes[n].classList.toggle("down", count === 0);
+      this.shapes[n].classList.toggle("subject", n === named);
       this.shapes[n].lastChild.textContent = words;
     });
+    // A long list couldn't stay in view beside the subject.
+    const listed = subject?.flow ? broken.filter(([, flow]) => flow === subject.flow) : broken;
     setChildren(
       this.causes,
-      [...groupBy(broken, ([edge, , cause]) => `${edge} ${cause}`).values()].map((group) => {
+      [...groupBy(listed, ([edge, , cause]) => `${edge} ${cause}`).values()].map((group) => {
         const [[edge, , cause]] = group;
-        const flows = [...new Set(group.map(([, flow]) => flow))].join(", ");
+        const alike = broken.filter((other) => other[0] === edge && other[2] === cause);
+        const flows = [...new Set(alike.map(([, flow]) => flow))].join(", ");
         const [caller, callee] = [this.edges[edge].caller, this.edges[edge].callee].map(
           (n) => this.boxes[n],
         );

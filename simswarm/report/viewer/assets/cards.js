@@ -9,6 +9,7 @@ const STATUSES = {
   running: "running",
   starting: "starting",
   stopping: "running, to be stopped",
+  frozen: "frozen",
   gone: "believed to run, but gone",
   abandoned: "gone, marked for shutdown",
 };
@@ -17,6 +18,7 @@ const SYMBOLS = {
   newer: "▲",
   starting: "□",
   stopping: "↓",
+  frozen: "‖",
   gone: "×",
   abandoned: "·",
 };

@@ -1,6 +1,6 @@
 // Draws the table of sites and outages (data from site_table.py).
 
-/** Return the table. A click on a cell calls `select(t, site)`. */
+/** Return the table. A click on a cell calls `select(t, site)`; see also `markCell`. */
 function siteTable({ headings, rows, legend }, label, select) {
   const cell = (site, [text, verdict, t], outage) =>
     html(
@@ -9,7 +9,11 @@ function siteTable({ headings, rows, legend }, label, select) {
       text &&
         html(
           "button",
-          { "aria-label": `${site}, ${outage}: ${text}`, onclick: () => select(t, site) },
+          {
+            "aria-label": `${site}, ${outage}: ${text}`,
+            "data-selection": `${t} ${site}`,
+            onclick: () => select(t, site),
+          },
           text,
         ),
     );
@@ -28,4 +32,15 @@ function siteTable({ headings, rows, legend }, label, select) {
     html("table", {}, html("thead", {}, html("tr", {}, head)), html("tbody", {}, body)),
     legend && html("p", "muted", legend.replaceAll("`", "")),
   );
+}
+
+/** Mark the cell of a table whose subject is selected, if any, and scroll to it. */
+function markCell(table, t, site) {
+  for (const button of table.querySelectorAll("button")) {
+    const isSelected = button.dataset.selection === `${t} ${site}`;
+    if (isSelected === button.hasAttribute("aria-current")) continue;
+    if (isSelected) button.setAttribute("aria-current", "true");
+    else button.removeAttribute("aria-current");
+    if (isSelected && button !== document.activeElement) reveal(table, button);
+  }
 }

@@ -51,12 +51,13 @@ class WhatIf {
 }
 
 class SwarmPage {
-  constructor({ runs, parting, difference, opening, flow, predict, command }) {
+  constructor({ runs, parting, difference, opening, subject, predict, command }) {
     const pair = runs.length > 1;
     const end = (this.end = Math.max(1, ...runs.map((run) => run.end)));
     const seek = (t) => this.seek(t);
     const events = runs.flatMap((run) => run.story).sort((a, b) => a[0] - b[0]);
     this.whatIf = command && new WhatIf(command, runs[0]);
+    this.tables = [];
     this.views = runs.map((run, n) => {
       const view = new RunView({
         seek,
@@ -65,11 +66,9 @@ class SwarmPage {
         parting,
       });
       view.update(run);
-      const select = (t, site) => {
-        this.showFailure(t, site);
-        seek(t);
-      };
-      const table = run.sites && siteTable(run.sites, view.label, select);
+      const table =
+        run.sites && siteTable(run.sites, view.label, (t, site) => this.select(t, site));
+      if (table) this.tables.push(table);
       view.element.append(html("div", "aside", table, view.story));
       return view;
     });
@@ -93,7 +92,7 @@ class SwarmPage {
     this.buttons.get("d")?.classList.add("answer");
     this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
     const legend =
-      runs.some((run) => run.healthy.length) &&
+      runs.some((run) => run.healthy.some(([, , hasLane]) => hasLane)) &&
       html(
         "p",
         "lane-legend muted",
@@ -114,7 +113,8 @@ class SwarmPage {
           "div",
           "controls",
           [...this.buttons.values()],
-          pair && html("span", "answer", difference ?? "The two runs show no difference."),
+          pair &&
+            html("span", "answer difference", difference ?? "The two runs show no difference."),
           legend,
         ),
       ),
@@ -123,33 +123,42 @@ class SwarmPage {
     followLinks((link) => {
       const t = Math.ceil(parseFloat(link.get("t")) * 1000 - 1e-7);
       const hidesAnswers = link.has("predict") || (this.predict ?? predict);
-      const start = link.has("predict") ? 0 : opening;
-      this.showFailure(Number.isFinite(t) ? t : start, link.get("flow") ?? flow, hidesAnswers);
+      if (Number.isFinite(t)) this.show(t, hidesAnswers, link.get("subject"));
+      else this.show(link.has("predict") ? 0 : opening, hidesAnswers, subject);
+      this.revealSubject(link.has("subject"));
     });
   }
 
-  /** Show a time, and scroll to what fails then, beginning with the requests of `flow`. */
-  showFailure(t, flow, predict = this.predict) {
-    for (const view of this.views) view.failure = { t, flow };
-    this.show(t, predict);
-    for (const view of this.views) view.revealFailure();
-  }
-
-  show(t, predict = this.predict) {
+  /** Draw the selection: a time, and the name of a subject that the runs have at that time. */
+  show(t, predict = this.predict, subject = null) {
     const now = (this.now = clamp(Math.round(t), 0, this.end));
     if (predict || predict !== this.predict) this.timeline.draw(this.end, predict ? now : this.end);
     this.predict = predict;
     document.body.classList.toggle("predict", predict);
     this.buttons.get("h").setAttribute("aria-pressed", predict);
     this.timeline.show(now);
-    for (const view of this.views) view.show(now, predict);
+    for (const view of this.views) view.show(now, predict, subject);
+    for (const table of this.tables) markCell(table, now, subject);
     this.whatIf?.show(now, this.views[0].nodes);
   }
 
-  /** Show the state at a point in time, and store that time in the URL. */
-  seek(t, predict = this.predict) {
-    this.show(t, predict);
-    setAddress(`#t=${this.now / 1000}${predict ? "&predict" : ""}`);
+  /** Show a selection, and store it in the URL. */
+  seek(t, predict = this.predict, subject = null) {
+    this.show(t, predict, subject);
+    const about = subject === null ? "" : `&subject=${encodeURIComponent(subject)}`;
+    setAddress(`#t=${this.now / 1000}${about}${predict ? "&predict" : ""}`);
+  }
+
+  select(t, subject) {
+    this.seek(t, this.predict, subject);
+    this.revealSubject(true);
+  }
+
+  /** Scroll the runs to their subjects, and with `movesPage` also a page that exceeds its window. */
+  revealSubject(movesPage) {
+    const targets = this.views.map((view) => view.revealSubject());
+    const n = this.views.findIndex((view) => view.subject);
+    if (movesPage && n >= 0) revealInWindow(targets[n] || this.views[n].moment);
   }
 
   play(playing) {
