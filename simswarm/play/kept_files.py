@@ -21,16 +21,21 @@ def keep_replaced_files(
     """Write each earlier content that is gone to a new file, unless a lesson has brought it.
 
     Returns:
-        A sentence for each copy; empty if there is none.
+        A sentence for each replaced file that says where its content is; empty if there is none.
     """
-    kept = set(read_all_files(files).values())
-    kept |= {text.encode() for lesson in lessons for text in lesson.files.values()}
+    provided = {text.encode() for lesson in lessons for text in lesson.files.values()}
+    present = read_all_files(files)
     sentences = []
-    for path in (path for path in before if before[path] not in kept):
-        stem, suffix = splitext(path)
-        names = (f"{stem}.mine{number or ''}{suffix}" for number in count())
-        copy = next(name for name in names if name not in files.list_files())
-        files.write(copy, before[path])
+    for path, content in before.items():
+        if content in provided or present.get(path) == content:
+            continue
+        copy = next((name for name in present if present[name] == content), None)
+        if copy is None:
+            stem, suffix = splitext(path)
+            names = (f"{stem}.mine{number or ''}{suffix}" for number in count())
+            copy = next(name for name in names if name not in present)
+            files.write(copy, content)
+            present[copy] = content
         sentences.append(f"Your {_shorten(path)} is now {_shorten(copy)}.")
     return " ".join(sentences)
 

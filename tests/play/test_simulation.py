@@ -190,3 +190,41 @@ def test_steps_follow_an_election_vote_by_vote():
     transcript = run_script(SWARM + script + "for i in $(seq 12); do sim step; done\n")
     steps = transcript.commands[-1].output
     assert steps.index("vote for me in term 2?") < steps.index("vote granted, term 2")
+
+
+def test_the_status_says_not_converged_only_until_the_swarm_has_converged():
+    transcript = run_script(WEB + "sim crash node3\nsim status\nsim wait\nsim status\n")
+    *_, before, _, after = transcript.commands
+    assert "not converged: " in before.output
+    assert "not converged" not in after.output
+
+
+@pytest.mark.parametrize("verb", ["freeze", "pause", "restart"])
+def test_a_frozen_node_is_called_frozen(verb):
+    transcript = run_script(f"sim freeze node2\nsim {verb} node2\n")
+    assert f"node2 is frozen: {verb} does nothing" in transcript.last.output
+
+
+@pytest.mark.parametrize(
+    ("fault", "reason"),
+    [
+        ("sim freeze node2", "node2 is frozen"),
+        ("sim crash node2", "node2 is down"),
+        ("sim crash node2; sim restart node2", "node2 is still booting"),
+        ("sim crash node2; sim restart node2; sleep 20", None),
+        ("sim pause node2", None),
+        ("ssh node2 systemctl stop docker", None),
+    ],
+)
+def test_ssh_needs_a_machine_that_runs(fault, reason):
+    last = run_script(f"{fault}\nssh node2 echo alive\n").last
+    assert (reason or "alive") in last.output
+    assert last.status == (255 if reason else 0)
+
+
+@pytest.mark.parametrize(
+    ("address", "warnings"), [("10.20.0.12", 1), ("10.20.0.11", 0), ("10.9.9.9", 0)]
+)
+def test_advertising_another_nodes_address_gets_a_warning(address, warnings):
+    last = run_script(f"docker swarm init --advertise-addr {address}\n").last
+    assert (last.status, last.output.count("is the address of node2")) == (0, warnings)

@@ -66,9 +66,25 @@ async def _run_command(invocation: Invocation, selection: Selection) -> int:
         invocation.report_target(invocation.node)
     local = LOCAL_COMMANDS.get(tuple(selection.name.split()))
     if local is None:
-        return await run_swarm_command(invocation, selection.words)
+        address = invocation.playground.session.addresses.get_ip(invocation.node)
+        status = await run_swarm_command(invocation, selection.words)
+        await _warn_of_foreign_address(invocation, address)
+        return status
     await require_daemon(invocation)
     return await local.run(invocation, selection.parsed)
+
+
+async def _warn_of_foreign_address(invocation: Invocation, previous: str) -> None:
+    """Warn if the node has begun to advertise another node's address, which Docker accepts."""
+    addresses = invocation.playground.session.addresses
+    node = invocation.node
+    address = addresses.get_ip(node)
+    for other in invocation.playground.nodes if address != previous else ():
+        if other != node and addresses.get_ip(other) == address:
+            await invocation.print_error(
+                f"simswarm: {address} is the address of {other}, and {node} has {previous}. On "
+                f"real machines, the others would contact {other} instead of {node}."
+            )
 
 
 def _find_help_topic(invocation: Invocation) -> list[str]:

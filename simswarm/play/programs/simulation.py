@@ -12,6 +12,7 @@ from simswarm.play.program import CommandError, Invocation
 from simswarm.play.stepping import step_to_next_event
 from simswarm.quoting import quote
 from simswarm.report.task_path import explain_task_path
+from simswarm.runner.convergence_wait import ConvergenceWait
 from simswarm.serve.endpoints.simulation_control import (
     CONVERGENCE_TIMEOUT,
     advance_until_converged,
@@ -204,7 +205,7 @@ def _describe_status(invocation: Invocation) -> list[str]:
         if truth.leader in truth.paused:
             reason = f"is {truth.describe_pause(truth.leader)}"
         lines.append(f"{truth.leader} can't commit changes: it {reason}")
-    elif reason := simulation.convergence.explain_unconverged():
+    elif reason := ConvergenceWait(simulation).explain_unconverged(session.now):
         lines.append(f"not converged: {reason}")
     lines += simulation.actions.describe_active_faults()
     lines += _describe_cut_links(invocation)

@@ -77,6 +77,7 @@ async def plan_ssh(invocation: Invocation) -> int:
     if not words:
         raise CommandError("usage: ssh NODE [COMMAND…]", SSH_FAILURE)
     target = _find_node(invocation, words[0].rpartition("@")[2])
+    _require_machine(invocation, target)
     invocation.report_target(target)
     node = shlex.quote(target)
     # Like the real ssh, join the words, and run stdin as a script if there are none.
@@ -89,6 +90,22 @@ async def plan_ssh(invocation: Invocation) -> int:
         current = shlex.quote(f"{invocation.node} ")
         await invocation.print(f'__previous_nodes={current}"$__previous_nodes"; __login {node}')
     return 0
+
+
+def _require_machine(invocation: Invocation, node: str) -> None:
+    """Raise `CommandError` unless a node's machine runs. Its dockerd needn't."""
+    runner = invocation.playground.session.runner
+    boots = runner.simulation.actions.boots
+    if node in runner.state.truth.frozen:
+        error, hint = "Connection timed out", f"is frozen; `sim resume {node}` lets it continue"
+    elif boots.is_booting(node):
+        error, hint = "Connection refused", "is still booting"
+    elif boots.is_powered_off(node):
+        error, hint = "No route to host", f"is down; `sim restart {node}` starts it"
+    else:
+        return
+    message = f"ssh: connect to host {node} port 22: {error}\nsimswarm: {node} {hint}"
+    raise CommandError(message, SSH_FAILURE)
 
 
 def _skip_options(words: Sequence[str]) -> Sequence[str]:

@@ -57,6 +57,11 @@ class BootTracker:
         else:
             self._off.pop(name, None)
 
+    def is_powered_off(self, name: str) -> bool:
+        """Return True if a crash has stopped a node's whole machine, and it hasn't booted since."""
+        host = self._world.host(name)
+        return not host.up and self._off.get(name) == host.boot_number
+
     def switch_on(self, name: str) -> None:
         """Start a node after the boot time, or immediately if its machine was not powered off."""
         world = self._world

@@ -146,9 +146,45 @@ def test_an_address_asks_first_even_if_the_transcript_was_erased(tab):
 def test_an_overwritten_text_is_kept_and_every_tab_is_told(tab, server):
     server.run("echo first > a.yml")
     tab.goto(server.url)
+    card(tab, "node1").wait_for()
     server.call("files/write", path="a.yml", content="", base_hash=None)
     expect(tab.locator("#notice")).to_contain_text("Your a.yml is now a.mine.yml")
     assert server.playground.files.read(f"{HOME}/a.mine.yml") == b"first\n"
+    tab.locator("#notice button").click()
+    tab.reload()
+    card(tab, "node1").wait_for()
+    assert tab.locator("#notice").count() == 0
+
+
+def test_a_replaced_file_is_reported_even_if_another_has_the_same_content(server):
+    server.run("echo same > a.yml; echo same > b.yml")
+    server.call("files/write", path="a.yml", content="", base_hash=None)
+    assert server.call("poll", cursor=0)["notice"]["text"].endswith("Your a.yml is now b.yml.")
+
+
+def test_files_open_after_the_browsers_back(tab, server):
+    server.run("echo first > a.yml; echo second > b.yml")
+    tab.goto(server.url)
+    tab.get_by_role("tab", name="Files").click()
+    editor = tab.get_by_label("content of the file")
+    expect(editor).to_have_value("first\n")
+    editor.fill("edited")
+    expect(tab.locator(".editor-bar")).to_contain_text("Saved")
+    tab.goto("about:blank")
+    server.run("echo newer > a.yml")
+    tab.go_back()
+    tab.get_by_role("tab", name="Files").click()
+    button(tab, "b.yml").click()
+    expect(editor).to_have_value("second\n")
+    assert server.call("files/read", path="a.yml")["text"] == "newer\n"
+
+
+def test_a_frozen_manager_runs_no_task_and_signs_no_certificate(tab, server):
+    server.run(f"docker swarm init\n{SERVICE}\nsim freeze node1")
+    tab.goto(server.url)
+    expect(tab.locator(".services")).to_contain_text("0 of 3 running")
+    button(tab, "Trust").click()
+    expect(tab.get_by_text("Can sign certificates")).to_contain_text("no node")
 
 
 def test_only_the_tab_that_saves_gets_the_download(server):

@@ -20,7 +20,9 @@ steps:
       the entry once two of the three managers had stored it. Only then did it create a task, whose
       progress fills the later entries.
 
-  - text: Cut `node1` off from the other managers.
+  - text: >-
+      Cut `node1` off from the other managers. Predict: if you then ask it for five replicas, will
+      any new task start?
     node: node1
     command: sim partition node1
     layer: raft
@@ -29,7 +31,7 @@ steps:
       cluster: raft.members_reachable == 2 && nodes.node1.leader
     explanation: "`node1` hasn't noticed anything yet, and still considers itself the leader."
 
-  - text: "Ask `node1` for five replicas. Predict: will any new task start?"
+  - text: Ask `node1` for five replicas.
     node: node1
     command: docker service scale web=5
     layer: raft

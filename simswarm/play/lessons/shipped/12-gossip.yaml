@@ -109,7 +109,9 @@ steps:
         nodes.node3.gossip_members == 4 && nodes.node4.gossip_members == 4
     explanation: It has joined the gossip group again, and the news has reached every node.
 
-  - text: "Crash `node1`, the only manager. Predict: can the workers notice that on their own?"
+  - text: >-
+      Crash `node1`, the only manager, which also runs a task of `web`. Predict: can the workers
+      notice that on their own, or will one of four requests keep going to it?
     node: node2
     command: sim crash node1
     layer: gossip
@@ -125,7 +127,7 @@ steps:
         nodes.node4.gossip_members == 3
     explanation: They have declared `node1` dead in the same way. Gossip needs no leader.
 
-  - text: "`node1` ran a task of `web`. Predict: will one of four requests go to it, and fail?"
+  - text: Send four requests, and see who responds.
     node: node2
     command: for i in 1 2 3 4; do curl -s node2:8080; done
     layer: requests

@@ -112,9 +112,13 @@ function askToConfirm(title, text, action) {
 }
 
 /** Show a banner that the user can close, in place of the previous one. */
-function showNotice(text) {
+function showNotice(text, onClose) {
   byId("notice")?.remove();
-  const close = html("button", { class: "button", onclick: () => banner.remove() }, "Close");
+  const onclick = () => {
+    banner.remove();
+    onClose?.();
+  };
+  const close = html("button", { class: "button", onclick }, "Close");
   const banner = html("p", { class: "banner", id: "notice" }, `${text} `, close);
   byId("connection").before(banner);
 }
@@ -123,4 +127,11 @@ function download(name, text) {
   const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
   html("a", { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/** Show a `Notice` of the server, unless the user has closed it in this tab before a reload. */
+function showServerNotice({ number, text }) {
+  const key = `${number} ${text}`;
+  if (sessionStorage.getItem("closed notice") !== key)
+    showNotice(text, () => sessionStorage.setItem("closed notice", key));
 }

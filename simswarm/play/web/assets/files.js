@@ -48,6 +48,7 @@ class FilesPanel {
       wrap: "off",
       spellcheck: false,
       autocapitalize: "off",
+      autocomplete: "off", // or Back restores a text, without the file to which it belongs
       hidden: "",
       oninput: () => this.onEdit(),
       onkeydown: (event) => this.onEditorKey(event),
@@ -98,7 +99,7 @@ class FilesPanel {
   }
 
   get isModified() {
-    return this.editor.value !== this.savedText;
+    return this.path !== null && this.editor.value !== this.savedText;
   }
 
   focus() {

@@ -25,9 +25,12 @@ function listSecrets(secrets, kind) {
   });
 }
 
-function listLogContent({ log, access }) {
+/** Return true if a node's manager is running, and has the key of a CA. */
+const isSigning = ({ log, access }, { outage }) =>
+  access === "open" && !outage && log?.ca_keys.length > 0;
+
+function listLogContent({ log, access }, canSign) {
   const { ca_keys: keys, secrets, removed_secrets: removed, has_autolock: hasAutolock } = log;
-  const canSign = access === "open" && keys.length > 0;
   return [
     html(
       "li",
@@ -56,7 +59,8 @@ function listLogContent({ log, access }) {
 }
 
 LAYERS.trust = {
-  card({ name }, { update: { trust } }) {
+  card(node, { update: { trust } }) {
+    const { name } = node;
     const holdings = trust.nodes[name];
     if (!holdings) return null;
     const { certificate, log, memory } = holdings;
@@ -86,7 +90,7 @@ LAYERS.trust = {
             ]
           : "no certificate",
       ),
-      log && listLogContent(holdings),
+      log && listLogContent(holdings, isSigning(holdings, node)),
       listSecrets(inMemory, "in-memory"),
     );
   },
@@ -94,9 +98,9 @@ LAYERS.trust = {
   caption({ update: { trust }, nodes }) {
     const list = (isHolder) =>
       nodes
-        .map(({ name }) => name)
-        .filter((name) => trust.nodes[name] && isHolder(trust.nodes[name]));
-    const signers = list(({ log, access }) => access === "open" && log?.ca_keys.length);
+        .filter((node) => trust.nodes[node.name] && isHolder(trust.nodes[node.name], node))
+        .map(({ name }) => name);
+    const signers = list(isSigning);
     const holders = list(
       ({ log, memory }) => log?.secrets.length || log?.removed_secrets.length || memory.length,
     );

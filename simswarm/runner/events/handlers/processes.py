@@ -73,6 +73,19 @@ class ProcessHandler:
         truth = self._view.truth
         return [f"{name} is {truth.describe_pause(name)}" for name in truth.paused]
 
+    def _describe_skipped_nodes(self, nodes: Sequence[str], state: str, verb: str) -> list[str]:
+        """Return remarks on nodes that are left alone, in this `state` unless they are paused."""
+        truth = self._view.truth
+        by_state: dict[str, list[str]] = {}
+        for name in nodes:
+            actual = truth.describe_pause(name) if name in truth.paused else state
+            by_state.setdefault(actual, []).append(name)
+        return [
+            remark
+            for actual, names in by_state.items()
+            for remark in _describe_skipped(names, actual, verb)
+        ]
+
     # ── crash ────────────────────────────────────────────────────────────────────────────────
 
     def _prepare_crash(self, occurrence: Occurrence, action: actions.Crash) -> PreparedAction:
@@ -171,7 +184,7 @@ class ProcessHandler:
             remarks.append(CANNOT_RESTART_MESSAGE.format(" and ".join(wiped)))
         else:
             up = [name for name in nodes if name not in restarting]
-            remarks += _describe_skipped(up, "up", "restart")
+            remarks += self._describe_skipped_nodes(up, "up", "restart")
         no_effect = None
         if not restarting and not switches:
             # `restart: all` is a common way to end whatever crashes there were, if any.
@@ -201,7 +214,7 @@ class ProcessHandler:
         is_freeze = isinstance(action, actions.Freeze)
 
         remarks = self._targets.describe_missing(occurrence, action.target, nodes)
-        remarks += _describe_skipped(stopped, "not running", occurrence.event.verb)
+        remarks += self._describe_skipped_nodes(stopped, "not running", occurrence.event.verb)
         no_effect = None
         if not running:
             no_effect = NoEffect.SATISFIED if nodes else NoEffect.FAILED
