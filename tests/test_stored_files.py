@@ -56,6 +56,12 @@ def test_a_replay_shows_the_stored_verdicts(facts, version):
 
 
 @every_release
+@pytest.mark.parametrize("command", ["replay pause.swrun", "view live.swrun --out page.html"])
+def test_only_a_bundle_from_before_0_6_0_is_said_to_hold_passwords(facts, version, command):
+    assert ("may contain passwords" in call(command)[2]) == (version < "0.6.0")
+
+
+@every_release
 def test_every_stored_scenario_runs_again(facts):
     for name in facts["run"]:
         assert json.loads(call(f"run {name} --format json")[1])["verdict"]

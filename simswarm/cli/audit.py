@@ -46,7 +46,7 @@ from simswarm.cli.variables import (
     ENV,
     ENV_FILE,
     build_variable_overrides,
-    redact_variables,
+    redact_overrides,
     warn_of_unexported_variables,
 )
 from simswarm.files.userfiles import (
@@ -233,7 +233,7 @@ def audit(
     threshold = Threshold(fail_on, is_strict=strict)
     audit_options = [
         *(["--from-swarm"] if from_swarm else _format_cluster_options(options, files)),
-        *format_variable_options(env, env_file, audit_input.scenario),
+        *format_variable_options(redact_overrides(audit_input.scenario, None, env, env_file)),
         *format_options({"--inspect-images": inspect_images}),
         *format_options({"--allow-outside-files": allow_outside_files}),
         *_format_verdict_options(against, threshold),
@@ -361,7 +361,7 @@ def _name_folder(
     from simswarm.runner.results.journal import compute_short_id
 
     paths = [identify_file(file, out) for file in files if file]
-    variables = redact_variables(env, audit_input.scenario)
+    variables = redact_overrides(audit_input.scenario, env=env).variables
     return f"{audit_input.name}-{compute_short_id({'files': paths, 'variables': variables})}"
 
 

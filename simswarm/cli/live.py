@@ -56,7 +56,7 @@ from simswarm.cli.state import (
     warn,
 )
 from simswarm.cli.strategy import STRATEGY, format_strategy_option
-from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.cli.variables import ENV, ENV_FILE, redact_overrides
 from simswarm.extras import is_installed, needed_by
 from simswarm.quoting import format_command, quote
 from simswarm.swarm.base.errors import FailedPrecondition, InvalidSpec, NotFound
@@ -486,7 +486,8 @@ def run(
     show.print_header(scenario, scenario.seed)
     ending = [] if until is None else [f"until={until}"]  # `validate` has no --until
     masked = hide_written_secrets(scenario)
-    arguments = build_rerun_arguments(file, masked, [*(set or ()), *ending], env, env_file)
+    overrides = redact_overrides(masked, [*(set or ()), *ending], env, env_file)
+    arguments = build_rerun_arguments(file, overrides)
     arguments += format_strategy_option(scenario.cluster.strategy)
     stays_up = keep or folder.exists  # A cleanup that can't finish also leaves the folder.
     interruption = None

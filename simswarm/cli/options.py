@@ -11,9 +11,8 @@ import typer
 
 from simswarm.cli.exits import InvalidUsage, as_usage_error
 from simswarm.cli.variables import (
+    RedactedOverrides,
     build_variable_overrides,
-    redact_settings,
-    redact_variables,
     warn_of_unexported_variables,
 )
 from simswarm.files.userfiles import check_outputs
@@ -21,7 +20,6 @@ from simswarm.quoting import format_path
 
 if TYPE_CHECKING:
     from simswarm.scenario.loading.stack_arguments import StackArgument
-    from simswarm.scenario.model import Scenario
 
 FILE = Annotated[
     str, typer.Argument(metavar="FILE", help="A scenario file, or the name of a built-in scenario.")
@@ -148,27 +146,23 @@ def check_run_outputs(out: Path | None, trace: Path | None) -> None:
 
 
 def build_rerun_arguments(
-    file: str,
-    scenario: Scenario,
-    set: Sequence[str] | None,
-    env: Sequence[str] | None = None,
-    env_files: Sequence[Path] | None = None,
-    others: Mapping[str, object] = NO_OPTIONS,
+    file: str, overrides: RedactedOverrides, others: Mapping[str, object] = NO_OPTIONS
 ) -> list[str]:
-    """Return the arguments that repeat a run, without the values of secrets, or warn of those."""
-    settings, omitted = redact_settings(set, scenario)
-    variables = [*omitted, *redact_variables(env, scenario)]
-    options = {"--set": settings, "--env-file": env_files, "--env": variables, **others}
+    """Return the arguments that repeat a run, and warn of the secret values that they lack."""
+    options = {
+        "--set": overrides.settings,
+        "--env-file": overrides.env_files,
+        "--env": [*overrides.omitted_variables, *overrides.variables],
+        **others,
+    }
     arguments = [format_path(file), *format_options(options)]
     warn_of_unexported_variables(arguments)
     return arguments
 
 
-def format_variable_options(
-    env: Sequence[str] | None, env_files: Sequence[Path] | None, scenario: Scenario
-) -> list[str]:
-    """Return the words that repeat `--env` and `--env-file`, without the values of secrets."""
-    return format_options({"--env-file": env_files, "--env": redact_variables(env, scenario)})
+def format_variable_options(overrides: RedactedOverrides) -> list[str]:
+    """Return the words that repeat `--env` and `--env-file`."""
+    return format_options({"--env-file": overrides.env_files, "--env": overrides.variables})
 
 
 def format_options(values: Mapping[str, object]) -> list[str]:

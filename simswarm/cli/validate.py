@@ -49,7 +49,7 @@ from simswarm.cli.state import (
     split_message,
     state,
 )
-from simswarm.cli.variables import ENV, ENV_FILE
+from simswarm.cli.variables import ENV, ENV_FILE, redact_overrides
 from simswarm.files.userfiles import OptionalOutput, check_outputs, check_writable, make_folder
 from simswarm.quoting import format_command, quote
 
@@ -159,7 +159,7 @@ def validate(
         check_calibration_output(calibrate)
     with OptionalOutput("the bundles") if out is None else nullcontext():
         make_folder(validator.folder)
-    arguments = build_rerun_arguments(file, scenario, set, env, env_file)
+    arguments = build_rerun_arguments(file, redact_overrides(scenario, set, env, env_file))
     report = _Report(validator, arguments, calibrate)
     try:
         if bundles:

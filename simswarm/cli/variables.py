@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
@@ -72,7 +72,29 @@ def build_variable_overrides(
     return {f'env["{name}"]': flag_value for name, flag_value in values.items()}
 
 
-def redact_settings(
+class RedactedOverrides(NamedTuple):
+    """The values of `--set`, `--env` and `--env-file` in a form that may be printed and stored."""
+
+    settings: list[str]
+    omitted_variables: list[str]
+    """The names of the secret variables that were removed from `settings`."""
+    variables: list[str]
+    env_files: list[Path]
+
+
+def redact_overrides(
+    scenario: Scenario,
+    set: Sequence[str] | None = None,
+    env: Sequence[str] | None = None,
+    env_files: Sequence[Path] | None = None,
+) -> RedactedOverrides:
+    """Remove the secrets from the options with which `scenario` was loaded."""
+    settings, omitted = _redact_settings(set, scenario)
+    variables = _redact_variables(env, scenario)
+    return RedactedOverrides(settings, omitted, variables, list(env_files or ()))
+
+
+def _redact_settings(
     settings: Iterable[str] | None, scenario: Scenario
 ) -> tuple[list[str], list[str]]:
     """Return the values of `--set` without secrets, and the names of the variables it omits.
@@ -100,7 +122,7 @@ def redact_settings(
     return harmless, omitted
 
 
-def redact_variables(assignments: Iterable[str] | None, scenario: Scenario) -> list[str]:
+def _redact_variables(assignments: Iterable[str] | None, scenario: Scenario) -> list[str]:
     """Return the values of `--env` as `scenario` stores them; of a secret, only the name."""
     from simswarm.files.secret_values import is_secret
     from simswarm.scenario.loading.option_mask import mask_value

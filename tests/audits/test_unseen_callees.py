@@ -15,7 +15,7 @@ from simswarm.audits.experiments.transition import plan_transition
 from simswarm.audits.inputs.options import InputOptions
 from simswarm.audits.inputs.reading import read_audit_input
 from simswarm.audits.results import prepare_results
-from simswarm.audits.services.sites import describe_sites, plan_sites
+from simswarm.audits.services.sites import describe_sites
 from tests.audits.probed import run_experiments, with_baseline
 from tests.audits.sites import TRAEFIK, build_backend
 from tests.integration.traffic.deployments import build_proxy, write_stack
@@ -111,7 +111,7 @@ def test_a_deploy_that_loses_a_guard_fails_on_an_external_network_too(tmp_path, 
 
 def test_the_callee_of_an_empty_address_is_a_stated_part_of_the_site(tmp_path):
     setup = build_setup(read(tmp_path, {"shop": SHOP | BOTH, "db": DB}))
-    sites = describe_sites(plan_sites(setup.audit_input), setup.audit_input)
+    sites = describe_sites(setup.site_plan, setup.audit_input)
     assert sites["shop"].required == ("shop", "db")
     (note,) = describe_doubtful_routes(setup, [])
     assert note.startswith("assumed that shop calls db, because ${DATABASE_URL} has no value")

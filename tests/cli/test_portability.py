@@ -16,6 +16,7 @@ from simswarm.cli.app import run
 from simswarm.cli.options import build_rerun_arguments
 from simswarm.cli.outputs import identify_file
 from simswarm.cli.show import format_run_command
+from simswarm.cli.variables import redact_overrides
 from simswarm.extras import install_command
 from simswarm.scenario.loading.load import load_scenario
 from tests.paths import ROOT
@@ -66,7 +67,8 @@ def test_written_paths_have_forward_slashes(windows, monkeypatch, tmp_path):
         assert identify_file(stack, Path("out")) == "../app/stack.yml"
         assert run(["init", str(stack)]) == 0
     assert "./app/stack.yml" in Path("scenario.yaml").read_text()
-    arguments = build_rerun_arguments(r"a\b.yaml", load_scenario("scenario.yaml"), [r"c=\d"])
+    overrides = redact_overrides(load_scenario("scenario.yaml"), [r"c=\d"])
+    arguments = build_rerun_arguments(r"a\b.yaml", overrides)
     assert arguments == ["a/b.yaml", "--set", r"c=\d"]
 
 

@@ -7,7 +7,7 @@ from functools import partial
 from typing import NamedTuple
 
 from simswarm.audits.inputs.audit_input import AuditInput
-from simswarm.audits.services.sites import list_services
+from simswarm.audits.inputs.site_planning import list_services
 from simswarm.scenario.entry_points import list_client_flows
 from simswarm.scenario.model import Scenario
 from simswarm.scenario.model.applications import Application
@@ -45,7 +45,7 @@ class Guess(NamedTuple):
 def infer_with_guesses(audit_input: AuditInput) -> tuple[InferenceResult, dict[str, list[Guess]]]:
     """Return the flows and calls of a stack including the guesses, and those by service."""
     scenario = audit_input.scenario
-    services = list_services(audit_input)
+    services = list_services(scenario, audit_input.missing)
     calls = {
         service.name: guess
         for service in services

@@ -1,17 +1,13 @@
-"""Finds the sites of a stack with the plan that `init` uses, and describes their routes."""
+"""Describes the sites of a stack and their routes."""
 
 from __future__ import annotations
 
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple, TypeAlias
 
 from simswarm.audits.inputs.audit_input import AuditInput
-from simswarm.scenario.entry_points import add_flows_of_unseen_proxies
-from simswarm.scenario.first_calls import RATE
 from simswarm.scenario.model import Flow
-from simswarm.scenario.model.traffic import list_flow_names
 from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.scenario.programs.routes import list_labelled_routes
-from simswarm.scenario.programs.services import Services
 from simswarm.scenario.programs.traefik.backends import Discovered
 from simswarm.scenario.site_plan import SitePlan
 from simswarm.swarm.base.time import Duration
@@ -35,30 +31,6 @@ class Site(NamedTuple):
     """Those that are on the path only because of a guess."""
     poll_interval: Duration
     """The longest time until its proxy finds the task of a release; 0 if it needn't poll."""
-
-
-def list_services(audit_input: AuditInput) -> Services:
-    """Return the services with the addresses that are empty, although they have placeholders."""
-    services = Services(audit_input.scenario)
-    for service in services:
-        service.empty_addresses += audit_input.missing.empty_addresses.get(service.name, ())
-    return services
-
-
-def plan_sites(audit_input: AuditInput) -> SitePlan:
-    """Return the plan of `init`, with the user's own flows if the input has any."""
-    scenario = audit_input.scenario
-    services = list_services(audit_input)
-
-    def adapt_flows(flows: list[dict[str, Any]]) -> list[dict[str, Any]]:
-        if scenario.traffic:
-            own = zip(list_flow_names(scenario.traffic), scenario.traffic, strict=True)
-            flows = [flow.model_dump(exclude_defaults=True) | {"name": name} for name, flow in own]
-        else:
-            flows = add_flows_of_unseen_proxies(flows, services, scenario)
-        return [{"name": flow["to"], **flow, "rate": RATE} for flow in flows]
-
-    return SitePlan(scenario, services, adapt_flows=adapt_flows)
 
 
 def list_needed_services(plan: SitePlan) -> frozenset[str]:

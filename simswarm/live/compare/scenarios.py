@@ -6,7 +6,9 @@ here, so that a new setting can't be overlooked.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
+from itertools import pairwise
 from typing import NamedTuple
 
 from simswarm.runner.faults import expand
@@ -14,18 +16,23 @@ from simswarm.runner.results.bundle import Bundle
 from simswarm.runner.results.changes import ChangedValue, find_changes
 from simswarm.runner.state.targets import is_random
 from simswarm.scenario.loading.load import load_locked
+from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.scenario.loading.write import format_locked_scenario
 from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.model.images import shorten_image_name
+from simswarm.scenario.secret_key import HIDDEN_PREFIX
 from simswarm.swarm.base.json_types import JsonObject
+from simswarm.swarm.model.secrets_configs import FINGERPRINT_LENGTH
 from simswarm.swarm.model.versions import DEFAULT_ENGINE
 
 _IGNORED_KEYS = (
     "name", "title", "question", "look_for", "seed", "sweep", "audit", "env_file",
-    "x-assumed", "x-trace",
+    "x-assumed", "x-key", "x-trace",
 )  # fmt: skip
 _TAKEN_FROM_THE_RUN = ("engine", "gossip", "leader")
 """Settings of the cluster that the simulation of a real run takes from that run."""
+_DIGITS = f"[0-9a-f]{{{FINGERPRINT_LENGTH}}}"
+_STORED_FINGERPRINT = re.compile(f'(?:{HIDDEN_PREFIX}|sha256: "?)({_DIGITS})')
 
 
 class ScenarioChanges(NamedTuple):
@@ -35,6 +42,8 @@ class ScenarioChanges(NamedTuple):
     """Changed settings that would have altered the real run."""
     estimates: list[ChangedValue]
     """Changed timing estimates, which `calibrate` measures and which don't affect a real run."""
+    unknown: list[ChangedValue]
+    """Values that simswarm has stored differently, so that a change of the input can't be seen."""
 
 
 def compare_scenarios(
@@ -59,16 +68,38 @@ def compare_scenarios(
         scenario = scenario.model_copy(update={"until": executed.until})
     images = (*executed.images, *scenario.images)
     stub_images = {shorten_image_name(image) for image in live.get("stub_images") or ()}
-    changes = ScenarioChanges([], [])
+    # What the bundle stores readably gets this user's key as it is loaded, so it is comparable.
+    foreign = () if executed.x_key == scenario.x_key else _STORED_FINGERPRINT.findall(bundle.lock)
+    changes = ScenarioChanges([], [], [])
     for change in find_changes(
         _dump_comparable_settings(executed, images), _dump_comparable_settings(scenario, images)
     ):
-        (
-            changes.estimates
-            if _is_timing_estimate_change(change, stub_images, has_measured_loss=has_measured_loss)
-            else changes.settings
-        ).append(change)
+        if _is_timing_estimate_change(change, stub_images, has_measured_loss=has_measured_loss):
+            changes.estimates.append(change)
+        elif _changes_only_fingerprints(change, foreign) or (
+            not bundle.release.is_current and _is_derived_by_release(change)
+        ):
+            changes.unknown.append(change)
+        else:
+            changes.settings.append(change)
     return changes
+
+
+def _changes_only_fingerprints(change: ChangedValue, fingerprints: Collection[str]) -> bool:
+    """Return True if two texts are equal, except where the old one has one of the fingerprints."""
+    if not (fingerprints and isinstance(change.old, str) and isinstance(change.new, str)):
+        return False
+    fixed_parts = re.split("|".join(fingerprints), change.old)
+    return re.fullmatch(_DIGITS.join(map(re.escape, fixed_parts)), change.new) is not None
+
+
+def _is_derived_by_release(change: ChangedValue) -> bool:
+    """Return True for a proxy's routes, of which each release has read other parts.
+
+    A host that both releases have read must be equal. It is all that is stored of a mounted file.
+    """
+    is_other_host = change.path[-2:-1] == ("hosts",) and None not in (change.old, change.new)
+    return (LOCKED, "upstreams") in pairwise(change.path) and not is_other_host
 
 
 def _resolve_random_targets(event: Event, executed: Event) -> Event:

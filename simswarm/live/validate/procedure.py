@@ -141,6 +141,12 @@ class Validator:
                 "the simulation uses the scenario's time estimates:",
                 *format_changes(estimates).splitlines(),
             )
+        if unknown := [".".join(change.path) for change in changes.unknown]:
+            self.frontend.say(
+                f"{bundle.path.name} has another release's routes or another key's fingerprints, "
+                "so these can't be compared, and are assumed to be unchanged:",
+                *format_changes(unknown).splitlines(),
+            )
         return replace(run, other_settings=settings)
 
     def perform_real_runs(

@@ -1,4 +1,4 @@
-"""Finds the flows and services whose responses an expectation evaluates."""
+"""Finds the flows and services whose responses an expectation evaluates, and what they need."""
 
 from __future__ import annotations
 
@@ -27,16 +27,51 @@ def find_request_subjects(
         return RequestSubjects(list(flows.values()) if reads_requests(check) else [], [])
     if check.max_downtime is None and not check.has_request_limits:
         return RequestSubjects([], [])  # The number of tasks doesn't depend on calls.
-    if check.flow is not None:
-        return RequestSubjects([flow for name, flow in flows.items() if name == check.flow], [])
-    named = inferred.services.find_preferring_exact_name(check.service or "")
-    own = [
-        flow
-        for flow in flows.values()
-        if flow.through == check.service
-        or not set(named).isdisjoint(find_flow_targets(flow, inferred.services))
-    ]
-    return RequestSubjects(own, [] if own else named)
+    own = list(select_evaluated_flows(check, flows, inferred).values())
+    if own or check.flow is not None:
+        return RequestSubjects(own, [])
+    return RequestSubjects([], inferred.services.find_preferring_exact_name(check.service or ""))
+
+
+def select_evaluated_flows(
+    limit: Availability, flows: Mapping[str, Flow], inferred: InferenceResult
+) -> dict[str, Flow]:
+    """Return the flow that a limit names, or else those to or through its service."""
+    if limit.flow is not None:
+        return {name: flow for name, flow in flows.items() if name == limit.flow}
+    return _select_flows_of_service(limit.service or "", flows, inferred)
+
+
+def list_needed_by_limit(
+    limit: Availability, flows: Mapping[str, Flow], inferred: InferenceResult
+) -> list[str]:
+    """Return the services that a limit's service and flows need, which may repeat."""
+    evaluated = select_evaluated_flows(limit, flows, inferred)
+    return _list_needed(limit.service or "", evaluated, inferred)
+
+
+def list_needed_by_service(
+    service: str, flows: Mapping[str, Flow], inferred: InferenceResult
+) -> list[str]:
+    """Return the services that a service and the flows to or through it need, which may repeat."""
+    return _list_needed(service, _select_flows_of_service(service, flows, inferred), inferred)
+
+
+def _select_flows_of_service(
+    service: str, flows: Mapping[str, Flow], inferred: InferenceResult
+) -> dict[str, Flow]:
+    named = set(inferred.services.find_preferring_exact_name(service))
+    return {
+        name: flow
+        for name, flow in flows.items()
+        if flow.through == service or named.intersection(find_flow_targets(flow, inferred.services))
+    }
+
+
+def _list_needed(service: str, flows: Mapping[str, Flow], inferred: InferenceResult) -> list[str]:
+    named = inferred.services.find_preferring_exact_name(service)
+    callees = [callee.name for callee in inferred.list_needed_services(named)]
+    return [*callees, *(name for flow in flows.values() for name in inferred.list_path(flow))]
 
 
 def reads_requests(check: Check) -> bool:

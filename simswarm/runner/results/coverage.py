@@ -11,6 +11,10 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from simswarm.report.facts.quorum import find_lost_roles
+from simswarm.runner.expectations.request_subjects import (
+    list_needed_by_limit,
+    list_needed_by_service,
+)
 from simswarm.runner.results.run import Run
 from simswarm.runner.results.schema import Spared
 from simswarm.runner.verdict.premises import UnmetPremise, format_event_name
@@ -19,7 +23,7 @@ from simswarm.scenario.grammar.targets import Group, LabelSelector, Named, Rando
 from simswarm.scenario.model import Cluster, Event, Scenario, actions
 from simswarm.scenario.model import expect as model
 from simswarm.scenario.model.traffic import list_flow_names
-from simswarm.scenario.programs.inference import InferenceResult, infer_applications
+from simswarm.scenario.programs.inference import infer_applications
 
 
 class FaultCoverage(NamedTuple):
@@ -177,17 +181,14 @@ def _select_named_services(scenario: Scenario, services: Collection[str]) -> set
     if not services:
         return set()
     inferred = infer_applications(scenario)
-    flows = zip(list_flow_names(scenario.traffic), inferred.flows, strict=True)
-    paths = {name: inferred.list_path(flow) for name, flow in flows}
+    flows = dict(zip(list_flow_names(scenario.traffic), inferred.flows, strict=True))
     named: set[str] = set()
     for entry in scenario.expect:
         match entry.check:
             case model.Converged(service=names):
                 named.update(names or services)
-            case model.Availability(flow=str(flow), service=service):
-                named.update(paths.get(flow, ()), [service] if service else [])
-            case model.Availability(service=str(service)):
-                named.update(_list_needed_by_requests(service, inferred))
+            case model.Availability() as limit:
+                named.update(list_needed_by_limit(limit, flows, inferred))
             case model.DataKept() | model.UpdateReaches() as check:
                 named.add(check.service)
             case model.Running() | model.Spread() | model.Placement() as check:
@@ -197,24 +198,14 @@ def _select_named_services(scenario: Scenario, services: Collection[str]) -> set
                 case ("services",) | ("tasks",) | ("flows",):  # A macro reads them all.
                     named.update(services)
                 case ("services", service, "failed_requests" | "broken_connections"):
-                    named.update(_list_needed_by_requests(service, inferred))
+                    named.update(list_needed_by_service(service, flows, inferred))
                 case ("services", service, *_):
                     named.add(service)
                 case ("tasks", task, *_):
                     named.update(name for name in services if task.startswith(f"{name}."))
-                case ("flows", flow, *_):
-                    named.update(paths.get(flow, ()))
+                case ("flows", flow, *_) if flow in flows:
+                    named.update(inferred.list_path(flows[flow]))
     return named.intersection(services)
-
-
-def _list_needed_by_requests(service: str, inferred: InferenceResult) -> Iterator[str]:
-    """Yield a service, the services that it must call, and the path of each flow to it."""
-    yield service
-    if (known := inferred.services.by_name.get(service)) is not None:
-        yield from (callee.name for callee in inferred.list_needed_services([known]))
-    for flow in inferred.flows:
-        if flow.through == service or known in inferred.list_entries(flow):
-            yield from inferred.list_path(flow)
 
 
 def _list_paths(check: model.Check) -> list[tuple[str, ...]]:

@@ -10,16 +10,19 @@ Invariants:
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
 from simswarm.runner.expectations.occurrences import find_starting_event
+from simswarm.runner.expectations.request_subjects import (
+    list_needed_by_limit,
+    select_evaluated_flows,
+)
 from simswarm.runner.state.targets import Resolver
 from simswarm.runner.state.turns import Loss
 from simswarm.runner.state.view import ClusterView
 from simswarm.scenario.grammar.targets import Each, Target
-from simswarm.scenario.model import Event, Flow, Scenario
-from simswarm.scenario.model.expect import Availability
+from simswarm.scenario.model import Event, Scenario
 from simswarm.scenario.programs.inference import InferenceResult
 from simswarm.swarm.base.entropy import Entropy
 
@@ -180,36 +183,25 @@ def list_losses_to_see(
         Loss(service, tuple(sorted(limit.unless_down)))
         for limit in limits
         if limit.unless_down and find_starting_event(limit) in (None, event.id)
-        for service in _list_needed_services(limit, view, inferred)
+        for service in list_needed_by_limit(limit, view.flows, inferred)
         if service not in limit.unless_down
     )
     return list(dict.fromkeys(losses))
 
 
-def list_entrances(scenario: Scenario, view: ClusterView) -> list[Entrance]:
+def list_entrances(
+    scenario: Scenario, view: ClusterView, inferred: InferenceResult
+) -> list[Entrance]:
     """Return the entrance of each flow that names its entry nodes."""
     limits = [
         expectation.availability for expectation in scenario.expect if expectation.availability
     ]
     entrances = []
     for name, flow in view.flows.items():
-        own = (limit for limit in limits if _evaluates(limit, name, flow))
-        accepted = dict.fromkeys(service for limit in own for service in limit.unless_down)
         if flow.entry is not None:
+            own = (
+                limit for limit in limits if select_evaluated_flows(limit, {name: flow}, inferred)
+            )
+            accepted = dict.fromkeys(service for limit in own for service in limit.unless_down)
             entrances.append(Entrance(tuple(flow.entry), tuple(accepted)))
     return entrances
-
-
-def _evaluates(limit: Availability, name: str, flow: Flow) -> bool:
-    is_to_service = limit.service in (flow.service, flow.through)
-    return limit.flow == name or (limit.flow is None and is_to_service)
-
-
-def _list_needed_services(
-    limit: Availability, view: ClusterView, inferred: InferenceResult
-) -> Iterator[str]:
-    named = inferred.services.find_preferring_exact_name(limit.service or "")
-    yield from (service.name for service in inferred.list_needed_services(named))
-    for name, flow in view.flows.items():
-        if _evaluates(limit, name, flow):
-            yield from inferred.list_path(flow)

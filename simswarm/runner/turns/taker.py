@@ -71,7 +71,8 @@ class TurnTaker:
         self._work_limit = work_limit
         assert event.each is not None
         losses = list_losses_to_see(event, scenario, view, simulation.inferred)
-        self._order = TurnOrder(view, event.each, losses, list_entrances(scenario, view))
+        entrances = list_entrances(scenario, view, simulation.inferred)
+        self._order = TurnOrder(view, event.each, losses, entrances)
         self._random_outages = find_passing_random_outages(scenario)
         self._progress = TurnProgress()
         self._turn: _TurnLength | None = None

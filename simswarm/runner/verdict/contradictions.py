@@ -72,12 +72,13 @@ def _describe_conflicting_stack_names(
     """Describe backends whose networks Traefik finds only if their stack has different names."""
     if poller.service.name not in reached:
         return None
-    polling = poller.configure(poller.service.spec)
+    pollings = [poller.configure(version) for version in poller.service.versions]
     backends = {
         stack_name: service.name
         for service in inferred.services
         if service.name in reached and find_routing_label(poller.service, service)
-        if (stack_name := polling.find_assumed_stack_name(service, inferred.services))
+        for polling in pollings
+        for stack_name in polling.list_assumed_stack_names(service, inferred.services)
     }
     if len(backends) < 2:
         return None

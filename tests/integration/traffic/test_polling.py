@@ -453,3 +453,23 @@ def test_an_unnamed_stack_cannot_have_two_prefixes(
     result = play(load(data)).result
     assert result["verdict"] == verdict
     assert ("'shops' for blog" in str(result["unmet_premises"])) == (verdict == "undecided")
+
+
+@pytest.mark.parametrize(("prefix", "verdict"), [("shop", "pass"), ("shops", "undecided")])
+@pytest.mark.parametrize("changed", ["label", "flag"])
+def test_a_later_deploy_cannot_give_an_unnamed_stack_another_prefix(
+    changed: str, prefix: str, verdict: str
+) -> None:
+    def build_version(name: str, image: str) -> dict[str, Any]:
+        own = [f"{SWARM}.network={name}_back"] if changed == "flag" else []
+        labels = [f"traefik.swarm.network={name}_back"] if changed == "label" else []
+        return build({"networks": ["back"], **flags(*own)}, app(*labels) | {"image": image})
+
+    data = build_version("shop", "app:1") | {
+        "events": [{"at": "1s", "deploy": build_version(prefix, "app:2")["stack"]}],
+        "until": "60s",
+        "expect": [{"running": {"service": "app", "at_least": 1, "during": "end"}}],
+    }
+    result = play(load(data)).result
+    assert result["verdict"] == verdict
+    assert ("'shops' for app" in str(result["unmet_premises"])) == (verdict == "undecided")

@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import shutil
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 from pathlib import Path
@@ -27,6 +28,7 @@ from simswarm.swarm.base.errors import Unavailable
 from simswarm.swarm.manager.dispatcher import sessions
 from tests.cli.bundles import edit_bundle
 from tests.live.validate.fabricated import IMAGE, OF_IMAGE, SCENARIO, posing, saved
+from tests.paths import DATA
 
 LEADER = """\
 simswarm: 1
@@ -272,7 +274,7 @@ def test_a_bundle_with_other_targets_or_times_is_refused(here, capsys, old, new)
 def test_a_bundle_may_have_the_node_that_was_drawn_for_a_random_one(here):
     drawing = load_scenario(SCENARIO.replace("crash: w2", "crash: random(workers)"))
     real = posing()
-    assert compare_scenarios(Bundle(real.save("a.swrun")), drawing) == ([], [])
+    assert compare_scenarios(Bundle(real.save("a.swrun")), drawing) == ([], [], [])
     real.scenario = drawing
     assert compare_scenarios(Bundle(real.save("b.swrun")), load_scenario(SCENARIO)).settings
 
@@ -316,6 +318,42 @@ def test_a_run_of_another_scenario_confirms_nothing(here, real_bundle, capsys):
     ):
         assert run(words) == code
         assert "cluster.task_history: 4 in a.swrun, 5 in " in "".join(capsys.readouterr())
+
+
+@pytest.fixture(params=["0.4.0", "0.5.0"])
+def earlier_run(here: Path, request: pytest.FixtureRequest) -> str:
+    """Work beside `site.yaml`, and return the posing run that a release saved under another key."""
+    shutil.copytree(DATA / "earlier-real-runs", here, dirs_exist_ok=True)
+    return f"{request.param}.swrun"
+
+
+@pytest.mark.slow
+def test_a_run_of_an_earlier_release_confirms_its_unchanged_scenario(earlier_run, capsys):
+    assert run(["validate", "site.yaml", "--bundle", earlier_run, "--seeds", "20"]) == 0
+    said = capsys.readouterr().err.partition("can't be compared")[2]
+    assert "blog.environment.DB_PASSWORD" in said
+    assert "upstreams.proxy" in said
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new"),
+    [
+        ("site.conf", "listen 80", "listen 81"),
+        ("site.yaml", "S3cretWord", "0therWord"),  # Both releases stored this word readably.
+        ("site.yaml", "DB_PASSWORD", "DB_SECRET"),
+        ("key.txt", "hunter2", "a longer one"),
+    ],
+)
+def test_a_change_since_a_run_of_an_earlier_release_counts(earlier_run, file, old, new):
+    Path(file).write_text(Path(file).read_text().replace(old, new))
+    assert compare_scenarios(Bundle(Path(earlier_run)), load_scenario(Path("site.yaml"))).settings
+
+
+@pytest.mark.parametrize("earlier_run", ["0.5.0"], indirect=True)
+def test_a_host_that_both_releases_have_read_is_compared(earlier_run):
+    Path("site.conf").write_text(Path("site.conf").read_text().replace("shop", "wiki"))
+    changes = compare_scenarios(Bundle(Path(earlier_run)), load_scenario(Path("site.yaml")))
+    assert ("shop", "wiki") in [(change.old, change.new) for change in changes.settings]
 
 
 @pytest.mark.parametrize("options", [(), ("--calibrate", "measured.yaml")])
