@@ -48,9 +48,20 @@ def read_page(arguments):
     """Return the verdicts in a page's header, with their times, and the page's data."""
     text = Path(read_json(f"view {arguments} --out page.html")["page"]).read_text("utf-8")
     header = re.search("<header>.*</header>", text, re.DOTALL)[0]
-    verdicts = re.findall(r'class="badge (\w+)"|href="#t=([\d.]+)"', header)
+    verdicts = re.findall(r'class="badge (\w+)"|href="#t=([\d.]+)', header)
     data = json.loads(re.search(r'id="data">(.*?)</script>', text)[1])
-    return [verdict or time for verdict, time in verdicts], data
+    return order_verdicts([verdict or time for verdict, time in verdicts]), data
+
+
+def order_verdicts(words):
+    """Sort a header's verdicts, each followed by its time unless it passes.
+
+    Releases differ in the order of the checks, and in which of the passed ones they link.
+    """
+    checks = re.findall(r"([a-z]+)(?: ([\d.]+))?", " ".join(words))
+    kept = ([verdict] if verdict == "pass" or not at else [verdict, at] for verdict, at in checks)
+    first, *others = kept
+    return [word for check in (first, *sorted(others)) for word in check]
 
 
 def read_plot(arguments):

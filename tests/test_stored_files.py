@@ -9,6 +9,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
+from packaging.version import Version
 
 import simswarm
 from simswarm.runner.results import bundle
@@ -21,6 +22,7 @@ from tests.stored_files import (
     call,
     observe_bundle,
     observe_files,
+    order_verdicts,
     read_json,
     read_page,
     select_verdicts,
@@ -36,7 +38,14 @@ pytestmark = pytest.mark.slow
 def facts(version, tmp_path, monkeypatch):
     """Work in a copy of a release's files, and return its facts."""
     monkeypatch.chdir(shutil.copytree(RELEASES / version, tmp_path / version))
-    return json.loads(Path("facts.json").read_text())
+    facts = json.loads(Path("facts.json").read_text())
+    if version == "0.5.0":  # Its facts lack the time of a link that also named a flow.
+        (outcome,) = bundle.Bundle(Path("pause.swrun")).result["expectations"]
+        facts["commands"]["pause.swrun"]["verdicts"].append(f"{outcome['failed_at']:.9f}")
+    for name in facts["run"]:
+        shown = facts["commands"][name]
+        shown["verdicts"] = order_verdicts(shown["verdicts"])
+    return facts
 
 
 @every_release
@@ -58,7 +67,7 @@ def test_a_replay_shows_the_stored_verdicts(facts, version):
 @every_release
 @pytest.mark.parametrize("command", ["replay pause.swrun", "view live.swrun --out page.html"])
 def test_only_a_bundle_from_before_0_6_0_is_said_to_hold_passwords(facts, version, command):
-    assert ("may contain passwords" in call(command)[2]) == (version < "0.6.0")
+    assert ("may contain passwords" in call(command)[2]) == (Version(version) < Version("0.6.0"))
 
 
 @every_release

@@ -87,6 +87,7 @@ class RunDataBuilder:
             return [(t, states.setdefault(state, len(states))) for t, state in track]
 
         nodes = sorted(tracks.nodes, key=natural_sort_key)
+        services = sorted(tracks.history.services.items())
         names = sorted(
             tracks.task_names.items(), key=lambda item: (item[1].service, item[1].slot or 0)
         )
@@ -103,10 +104,8 @@ class RunDataBuilder:
                 for line in _join_commands_with_errors(self.story)
             ],
             "faults": [_pack_fault(fault) for fault in tracks.history.faults],
-            "healthy": [
-                [name, _pack_series(series), self._has_lane(name, series)]
-                for name, series in sorted(tracks.history.services.items())
-            ],
+            "healthy": [[name, _pack_series(series)] for name, series in services],
+            "without_lane": [name for name, series in services if not self._has_lane(name, series)],
             "traffic": _summarize_traffic(scenario, self._traffic_records, end),
             "calls": build_call_graph(scenario, self._traffic_records, moments),
         }

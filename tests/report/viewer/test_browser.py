@@ -893,6 +893,25 @@ def test_a_tap_on_a_cell_brings_its_answer_into_the_window_of_a_phone(visit, man
     assert_accessible(tab)
 
 
+def test_a_tap_on_the_story_brings_its_moment_into_the_window_of_a_phone(visit, many_sites):
+    visit(many_sites.view()).set_viewport_size({"width": 360, "height": 700})
+    tab = visit(many_sites.view())
+    tab.locator(".story li button").last.click()
+    expect(tab.locator(".sentence")).to_be_in_viewport()
+
+
+def test_the_lane_of_a_service_that_a_failed_check_waits_for_is_in_view(visit):
+    scenario = """\
+simswarm: 1
+cluster: {managers: 5, workers: 1}
+stack: {services: {db: {image: "db:1"}, web: {image: "web:1", deploy: {replicas: 6}}}}
+events: [{id: outage, at: 10s, freeze: leader}]
+expect: [converged: {after: outage, within: 20s}]
+"""
+    tab = open_on_laptop(visit, simswarm.run(scenario, seed=1).view())
+    expect(tab.locator('.lane[data-service="web"]')).to_be_in_viewport(ratio=1)
+
+
 def test_the_header_lists_failures_first_and_leads_to_lost_data(visit, many_sites):
     tab = open_on_laptop(visit, many_sites.view())
     tab.locator(".verdict summary").click()

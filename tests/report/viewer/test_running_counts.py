@@ -58,7 +58,7 @@ def test_cards_and_lanes_have_the_simulators_number_of_healthy_containers(fault)
     builder.add(run.trace)
     data = builder.build(round(run.result["simulated_seconds"] * SECOND))
     for now, counts in expected.items():
-        lanes = {name: find_state(series, now, [0])[0] for name, series, _ in data["healthy"]}
+        lanes = {name: find_state(series, now, [0])[0] for name, series in data["healthy"]}
         cards = Counter(
             service
             for service, *_, track in data["tasks"]

@@ -60,7 +60,10 @@ class SwarmPage {
     this.tables = [];
     this.views = runs.map((run, n) => {
       const view = new RunView({
-        seek,
+        seek: (t) => {
+          seek(t);
+          if (view.moment.getBoundingClientRect().top < 0) revealInWindow(view.moment);
+        },
         select: (name) => this.whatIf?.select(name),
         label: pair ? `${"AB"[n]} ` : "",
         parting,
@@ -92,7 +95,7 @@ class SwarmPage {
     this.buttons.get("d")?.classList.add("answer");
     this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
     const legend =
-      runs.some((run) => run.healthy.some(([, , hasLane]) => hasLane)) &&
+      runs.some((run) => run.healthy.length > run.without_lane.length) &&
       html(
         "p",
         "lane-legend muted",
@@ -157,6 +160,7 @@ class SwarmPage {
   /** Scroll the runs to their subjects, and with `movesPage` also a page that exceeds its window. */
   revealSubject(movesPage) {
     const targets = this.views.map((view) => view.revealSubject());
+    this.timeline.putFirst(this.views.flatMap((view) => view.listSubjectLanes()));
     const n = this.views.findIndex((view) => view.subject);
     if (movesPage && n >= 0) revealInWindow(targets[n] || this.views[n].moment);
   }
