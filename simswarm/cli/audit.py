@@ -62,7 +62,6 @@ if TYPE_CHECKING:
     from concurrent.futures import Executor
 
     from simswarm.audits.inputs.audit_input import AuditInput
-    from simswarm.audits.inputs.options import InputOptions
     from simswarm.audits.report import Entry, Report, Threshold
     from simswarm.cli.audit_fixes import OverrideFile
 
@@ -208,11 +207,11 @@ def audit(
     start_time = time.monotonic()
     nodes = dict[str, str]()
     arguments = [parse_stack_argument(text) for text in stacks or ()]
-    if from_swarm:
-        _refuse_second_cluster(on, node_count)
+    cluster = format_options({"--on": on, "--nodes": node_count, "--from-swarm": from_swarm})
     if not arguments and (fix is not None or not from_swarm):
         raise InvalidUsage("expected a stack file, as in: simswarm audit stack.yml")
     if from_swarm:
+        _refuse_second_cluster(on, node_count)
         on, nodes = _save_swarm_description(out, with_services=not arguments)
         arguments, on = (arguments, on) if arguments else ([StackArgument((on,))], None)
     variables = build_variable_overrides(env, env_file)
@@ -231,14 +230,14 @@ def audit(
     folder = out / _name_folder(audit_input, out, [*files, on, *(env_file or ())], env)
     overrides = plan_override_files(audit_input, fix)
     threshold = Threshold(fail_on, is_strict=strict)
-    audit_options = [
-        *(["--from-swarm"] if from_swarm else _format_cluster_options(options, files)),
+    switches = {"--inspect-images": inspect_images, "--allow-outside-files": allow_outside_files}
+    other_options = [
         *format_variable_options(redact_overrides(audit_input.scenario, None, env, env_file)),
-        *format_options({"--inspect-images": inspect_images}),
-        *format_options({"--allow-outside-files": allow_outside_files}),
+        *format_options(switches),
         *_format_verdict_options(against, threshold),
     ]
-    command = ["simswarm", "audit", *stacks, *audit_options] if stacks and fix is None else []
+    command = ["simswarm", "audit", *stacks, *cluster, *other_options] if stacks and not fix else []
+    audit_options = [*_format_scenario_option(files, on), *cluster, *other_options]
     outputs = _Outputs(folder, overrides, save, nodes, command, audit_options)
     _check_outputs(outputs)
     audit_input = replace(audit_input, earlier_labels=read_earlier_labels(overrides))
@@ -292,12 +291,11 @@ def _refuse_second_cluster(on: Path | None, node_count: int | None) -> None:
         raise InvalidUsage(f"{other} and --from-swarm both specify a cluster; use only one of them")
 
 
-def _format_cluster_options(options: InputOptions, files: Sequence[Path]) -> list[str]:
-    """Return the options for the same cluster, which an audited scenario may have described."""
+def _format_scenario_option(files: Sequence[Path], on: Path | None) -> list[str]:
+    """Return the option that keeps an audited scenario's cluster for an audit of its files."""
     from simswarm.audits.inputs.reading import is_scenario
 
-    scenario = options.on or next(filter(is_scenario, files), None)
-    return format_options({"--on": scenario, "--nodes": options.nodes})
+    return [] if on else format_options({"--on": next(filter(is_scenario, files), None)})
 
 
 def _format_verdict_options(against: list[str] | None, threshold: Threshold) -> list[str]:

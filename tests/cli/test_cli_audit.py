@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 import sys
 from concurrent.futures import Future
 from pathlib import Path
+from textwrap import indent
 from xml.etree import ElementTree
 
 import pytest
@@ -213,3 +215,12 @@ def test_a_service_that_is_scaled_to_zero_does_not_lose_its_pin(capsys):
     assert run([*AUDIT, "--fix", "fixes.yml"]) == 2
     assert "db-data-1" in capsys.readouterr().err
     assert pin in Path("fixes.yml").read_text()
+
+
+@pytest.mark.slow
+def test_the_printed_command_writes_the_fixes_of_a_stack_inside_a_scenario(capsys):
+    Path("site.yaml").write_text(f"{ON}stack:\n{indent(DB, '  ')}")
+    run(["audit", "site.yaml", "-j", "1"])
+    (command,) = re.findall(r"Write the fixes: +simswarm (.*)", capsys.readouterr().out)
+    assert run([*command.split(), "-j", "1"]) == 1
+    assert "docker stack deploy -c STACK_FILE -c fixes.yml" in "".join(capsys.readouterr())
