@@ -7,7 +7,7 @@ import ast
 import inspect
 import re
 from collections.abc import Iterator
-from itertools import pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, NotRequired, Union, get_args, get_origin, is_typeddict
@@ -70,24 +70,34 @@ def _read_docstring(statement: ast.stmt | None, key: str) -> str:
 
 def _format_table(keys: str, meanings: Meanings) -> str:
     head = f"<!-- generated: {keys} -->\n\n| key | type | meaning |\n| --- | --- | --- |\n"
-    return head + "".join(
-        row for key in keys.split() for row in _format_rows(schema.Result, key, key, meanings)
-    )
+    described: dict[type, str] = {}
+    rows = (_format_rows(schema.Result, key, key, meanings, described) for key in keys.split())
+    return head + "".join(chain.from_iterable(rows))
 
 
-def _format_rows(owner: type, key: str, path: str, meanings: Meanings) -> Iterator[str]:
-    """Yield the row of a key, and then the rows of the keys that its value contains."""
+def _format_rows(
+    owner: type, key: str, path: str, meanings: Meanings, described: dict[type, str]
+) -> Iterator[str]:
+    """Yield the row of a key, and then the rows of the keys that its value contains.
+
+    `described` collects the path at which the table lists the keys of each type.
+    """
     hint = owner.__annotations__[key]
     words = [_describe_type(hint), *_find_units(hint)]
     if get_origin(hint) is NotRequired:
         words.append("optional")
-    yield f"| `{path}` | {', '.join(words)} | {meanings[owner.__name__][key]} |\n"
+    row = f"| `{path}` | {', '.join(words)} | {meanings[owner.__name__][key]}"
     while (origin := get_origin(hint)) in (NotRequired, list, dict):
         path += {list: "[]", dict: ".NAME"}.get(origin, "")
         hint = get_args(hint)[-1]
+    if hint in described:
+        yield f"{row} Its keys are those of `{described[hint]}`. |\n"
+        return
+    yield f"{row} |\n"
     if is_typeddict(hint):
+        described[hint] = path
         for child in hint.__annotations__:
-            yield from _format_rows(hint, child, f"{path}.{child}", meanings)
+            yield from _format_rows(hint, child, f"{path}.{child}", meanings, described)
 
 
 def _describe_type(hint: Any) -> str:
