@@ -365,9 +365,9 @@ def _name_folder(
 
 def _check_outputs(outputs: _Outputs) -> None:
     """Reject invalid output paths before the runs start, and warn about unwritable ones."""
-    warn_of_unexported_variables(outputs.audit_options)
     from simswarm.audits.output.saving import require_replaceable
 
+    warn_of_unexported_variables(outputs.audit_options)
     folder = outputs.folder
     save = outputs.page
     overrides = [file.path for file in outputs.overrides]

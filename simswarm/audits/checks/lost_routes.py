@@ -21,7 +21,7 @@ def check_lost_routes(
 
     `old` and `new` are the complete stacks, including the services that `transition` omits.
     """
-    old_services, new_services = Services(old.scenario), Services(new.scenario)
+    old_services, new_services = old.services, new.services
     old_routes, new_routes = _map_routes(old_services), _map_routes(new_services)
     weaknesses = []
     unchecked = []

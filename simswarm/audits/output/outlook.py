@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from simswarm.audits.experiments.site_outages import SiteRun
+from simswarm.audits.output.content import UNTIL_RETURN
 from simswarm.audits.output.sites import describe_cause, describe_loss
 from simswarm.audits.report import COLUMNS, Entry, Report, get_report_column
 from simswarm.audits.summary import Summary
@@ -13,14 +14,13 @@ from simswarm.report.site_table import count_seconds, list_main_losses
 from simswarm.scenario.site_plan import MAX_LOST_SECONDS
 from simswarm.swarm.base.words import join_names
 
-_UNTIL_RETURN = "until it returns"
 _UNTIL_MOVED = "until Swarm has moved it"
 
 
 def list_remaining_outages(report: Report, summary: Summary) -> Iterator[str]:
     """Yield the losses that are measured with the fixes, and the outages without a safe fix."""
     yield from _describe_cured_sites(report)
-    sites_by_length: dict[str, dict[str, list[str]]] = {_UNTIL_RETURN: {}}
+    sites_by_length: dict[str, dict[str, list[str]]] = {UNTIL_RETURN: {}}
     others: dict[str, list[str]] = {}
     if run := report.sites_with_fixes:
         for site, loss in _list_large_losses(run):
@@ -40,9 +40,9 @@ def list_remaining_outages(report: Report, summary: Summary) -> Iterator[str]:
     # One cause in an outage may hide another, which the findings still show.
     pinned = [name for pin in report.changes.pins for name in pin.services]
     for name in (*_select_services(unsafe, *COLUMNS[:2]), *pinned):
-        sites_by_length[_UNTIL_RETURN].setdefault(name, [])
+        sites_by_length[UNTIL_RETURN].setdefault(name, [])
     for name in _list_single_replicas(report):
-        if name not in sites_by_length[_UNTIL_RETURN] and _list_dependent_sites(report, name):
+        if name not in sites_by_length[UNTIL_RETURN] and _list_dependent_sites(report, name):
             sites_by_length.setdefault(_UNTIL_MOVED, {}).setdefault(name, [])
     for length, causes in sites_by_length.items():
         if causes:

@@ -16,7 +16,12 @@ class RequestSubjects(NamedTuple):
 
     flows: list[Flow]
     services: list[KnownService]
-    """The services that it names, and to which none of `flows` goes."""
+    """The services whose own responses count."""
+
+    def list_needed(self, inferred: InferenceResult) -> list[str]:
+        """Return the services that these subjects need, including proxies. They may repeat."""
+        callees = [callee.name for callee in inferred.list_needed_services(self.services)]
+        return [*callees, *(name for flow in self.flows for name in inferred.list_path(flow))]
 
 
 def find_request_subjects(
@@ -70,8 +75,7 @@ def _select_flows_of_service(
 
 def _list_needed(service: str, flows: Mapping[str, Flow], inferred: InferenceResult) -> list[str]:
     named = inferred.services.find_preferring_exact_name(service)
-    callees = [callee.name for callee in inferred.list_needed_services(named)]
-    return [*callees, *(name for flow in flows.values() for name in inferred.list_path(flow))]
+    return RequestSubjects(list(flows.values()), named).list_needed(inferred)
 
 
 def reads_requests(check: Check) -> bool:

@@ -119,8 +119,7 @@ def _list_evaluated_services(run: RunFacts) -> list[KnownService]:
     inferred = run.simulation.inferred
     names: list[str] = []
     for expectation in run.scenario.expect:
-        flows, named = find_request_subjects(expectation.check, run.simulation.view.flows, inferred)
-        names += [service.name for service in inferred.list_needed_services(named)]
-        names += [name for flow in flows for name in inferred.list_path(flow)]
+        subjects = find_request_subjects(expectation.check, run.simulation.view.flows, inferred)
+        names += subjects.list_needed(inferred)
     known = inferred.services.by_name
     return [known[name] for name in dict.fromkeys(names) if name in known]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 
 from simswarm.docker.client import CommandLine
@@ -14,11 +13,10 @@ from simswarm.scenario.loading.event_strings import Text, list_events_with_stack
 from simswarm.scenario.loading.stack_files import LOCKED
 from simswarm.scenario.model import Event, Scenario, actions
 from simswarm.scenario.model.environment import Variable
-from simswarm.scenario.secret_key import HIDDEN_PREFIX, SecretKey
+from simswarm.scenario.redaction import has_hidden_value
+from simswarm.scenario.secret_key import SecretKey
 from simswarm.scenario.secrets_configs import LockedFiles, Payload, is_public_payload
 from simswarm.swarm.wire.control import CreateSecretOrConfig, UpdateSecretOrConfig
-
-_HIDDEN = re.compile(f"{HIDDEN_PREFIX}[0-9a-f]{{6}}")
 
 
 def has_fingerprints(scenario: Scenario) -> bool:
@@ -30,7 +28,7 @@ def has_fingerprints(scenario: Scenario) -> bool:
 
 def is_masked(variable: Variable) -> bool:
     """Return True if a fingerprint stands for a variable's value, or for a part of it."""
-    return bool(variable.sha256 or _HIDDEN.search(variable.value))
+    return bool(variable.sha256) or has_hidden_value(variable.value)
 
 
 def has_secrets(scenario: Scenario) -> bool:
@@ -57,7 +55,7 @@ def sends_fingerprints(event: Event) -> bool:
         return text.parts
 
     map_event(event, collect)
-    return any(map(_HIDDEN.search, strings)) or any(_list_files_with_fingerprints(event))
+    return any(map(has_hidden_value, strings)) or any(_list_files_with_fingerprints(event))
 
 
 def _list_files_with_fingerprints(event: Event) -> Iterator[Payload]:
