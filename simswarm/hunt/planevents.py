@@ -15,6 +15,7 @@ The rest of the file is handled in `planfile.py`. Faults are injected by `nemesi
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
 from itertools import product
 from typing import Any
 
@@ -170,11 +171,16 @@ def format_non_default_fields(value: Value, full: tuple[str, ...] = ()) -> dict[
     kind = type(value)
     return {
         field.name: _format_with_unit(kind, field.name, now)
-        for field in msgspec.structs.fields(kind)
+        for field in _list_fields(kind)
         if (now := getattr(value, field.name)) != field.default
         or field.required
         or field.name in full
     }
+
+
+@cache
+def _list_fields(kind: type[Value]) -> tuple[msgspec.structs.FieldInfo, ...]:
+    return msgspec.structs.fields(kind)  # It evaluates all annotations in every call.
 
 
 def get_field_unit_name(kind: type[Value], name: str) -> str:

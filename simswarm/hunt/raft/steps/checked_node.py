@@ -183,7 +183,11 @@ class CheckedNode(RawNode):
 
     def ready(self) -> Ready:
         ready = super().ready()
-        self._check(Batch(ready), outbox=ready.messages)
+        has_news = ready.read_states or len(ready.messages) != self._queued
+        if has_news or capture_state(self.raft) != self._state:
+            self._check(Batch(ready), outbox=ready.messages)
+        else:  # Most batches only hand over what earlier steps did, and those are checked.
+            self._queued = len(self.raft.messages)
         return ready
 
     def _capture_bookkeeping(self) -> object:
