@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 import zipfile
+from contextlib import chdir
 from pathlib import Path
 
 import pytest
@@ -16,7 +17,7 @@ from simswarm.runner.results import bundle
 from simswarm.scenario.loading.load import check, load_locked
 from simswarm.scenario.loading.upgrades import upgrade_lock
 from simswarm.swarm.base.model_version import MODEL_VERSION
-from tests.paths import ROOT
+from tests.paths import DATA, ROOT
 from tests.stored_files import (
     RELEASES,
     call,
@@ -68,6 +69,17 @@ def test_a_replay_shows_the_stored_verdicts(facts, version):
 @pytest.mark.parametrize("command", ["replay pause.swrun", "view live.swrun --out page.html"])
 def test_only_a_bundle_from_before_0_6_0_is_said_to_hold_passwords(facts, version, command):
     assert ("may contain passwords" in call(command)[2]) == (Version(version) < Version("0.6.0"))
+
+
+@pytest.mark.parametrize("version", ["0.4.0", "0.5.0"])
+def test_a_new_run_of_a_bundle_with_passwords_is_verified_and_warned_of(version, tmp_path):
+    stored = DATA / "earlier-runs" / f"{version}.swrun"
+    with chdir(tmp_path):
+        shutil.copy(stored, "old.swrun")
+        assert call("run old.swrun")[0] == 0
+        code, _, errors = call("replay last --verify")
+    assert code == 0
+    assert "may contain passwords" in errors
 
 
 @every_release

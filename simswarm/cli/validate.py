@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
-from simswarm.cli.bundles import open_bundle, warn_of_other_model_versions
+from simswarm.cli.bundles import open_bundle, warn_of_other_model_versions, warn_of_stored_passwords
 from simswarm.cli.calibration import (
     CalibratedFile,
     check_calibration_output,
@@ -154,6 +154,7 @@ def validate(
     validator = _create_validator(scenario, out or DEFAULT_FOLDER)
     opened = [open_bundle(name) for name in dict.fromkeys(bundles or ())]
     warn_of_other_model_versions(*opened)
+    warn_of_stored_passwords(*opened)
     check_outputs({"--calibrate": calibrate}, out)
     if calibrate is not None:
         check_calibration_output(calibrate)

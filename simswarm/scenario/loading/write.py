@@ -39,6 +39,8 @@ def format_locked_scenario(scenario: Scenario) -> str:
     for name, image in scenario.images.items():
         for field in image.defaulted_timings:
             del data["images"][name][field]
+    if scenario.origin.states_model_version:
+        data["x-model-version"] = scenario.x_model_version
     return format_scenario_data(data)
 
 

@@ -43,6 +43,8 @@ class Origin:
     """
     written_secrets: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
     """The secrets of the stacks and events by fingerprint, with which a session answers clients."""
+    states_model_version: bool = field(default=False, compare=False)
+    """True if its lock needs `x-model-version`, or its readable words would be masked."""
     key: SecretKey = field(default_factory=SecretKey, compare=False, repr=False)
     """The key for the fingerprints of secrets, including those that are added later."""
     included_variables: frozenset[str] = field(default=frozenset(), compare=False)

@@ -323,8 +323,8 @@ def test_a_run_of_another_scenario_confirms_nothing(here, real_bundle, capsys):
 @pytest.fixture(params=["0.4.0", "0.5.0"])
 def earlier_run(here: Path, request: pytest.FixtureRequest) -> str:
     """Work beside `site.yaml`, and return the posing run that a release saved under another key."""
-    shutil.copytree(DATA / "earlier-real-runs", here, dirs_exist_ok=True)
-    return f"{request.param}.swrun"
+    shutil.copytree(DATA / "earlier-runs", here, dirs_exist_ok=True)
+    return f"{request.param}-real.swrun"
 
 
 @pytest.mark.slow
