@@ -63,7 +63,7 @@ class UnconfirmedRead(NamedTuple):
 
 @dataclass(slots=True)
 class Leadership:
-    """What a leader has been told, and has sent, in its term. Times are ticks since its victory."""
+    """A leader's received and sent messages in its term. Times are ticks since its victory."""
 
     term: Term = 0
     first_index: Index = 0
