@@ -135,7 +135,8 @@ def _check_premise(premise: Mapping[str, Any]) -> Check:
 
 
 def _check_expectation(outcome: Mapping[str, Any], service: str | None) -> Check:
-    has_moment = outcome["verdict"] != "pass" or outcome["kind"] in _AWAITING_KINDS
+    kind = outcome.get("kind", "")
+    has_moment = outcome["verdict"] != "pass" or kind in _AWAITING_KINDS
     return Check(
         outcome["verdict"],
         f"{outcome['name']}: {outcome['message']}",
@@ -144,7 +145,7 @@ def _check_expectation(outcome: Mapping[str, Any], service: str | None) -> Check
         outcome.get("failed_flow"),
         outcome["name"],
         service,
-        outcome["kind"],
+        kind,
     )
 
 

@@ -86,8 +86,14 @@ class RunDataBuilder:
             """Replace each state by its index in a shared table, to shrink the page."""
             return [(t, states.setdefault(state, len(states))) for t, state in track]
 
+        def pack_services(*, has_lane: bool) -> list[list[object]]:
+            return [
+                [name, _pack_series(series)]
+                for name, series in sorted(tracks.history.services.items())
+                if self._has_lane(name, series) == has_lane
+            ]
+
         nodes = sorted(tracks.nodes, key=natural_sort_key)
-        services = sorted(tracks.history.services.items())
         names = sorted(
             tracks.task_names.items(), key=lambda item: (item[1].service, item[1].slot or 0)
         )
@@ -104,8 +110,8 @@ class RunDataBuilder:
                 for line in _join_commands_with_errors(self.story)
             ],
             "faults": [_pack_fault(fault) for fault in tracks.history.faults],
-            "healthy": [[name, _pack_series(series)] for name, series in services],
-            "without_lane": [name for name, series in services if not self._has_lane(name, series)],
+            "healthy": pack_services(has_lane=True),
+            "healthy_without_lane": pack_services(has_lane=False),
             "traffic": _summarize_traffic(scenario, self._traffic_records, end),
             "calls": build_call_graph(scenario, self._traffic_records, moments),
         }

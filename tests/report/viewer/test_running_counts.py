@@ -57,8 +57,9 @@ def test_cards_and_lanes_have_the_simulators_number_of_healthy_containers(fault)
     builder = RunDataBuilder(run.scenario)
     builder.add(run.trace)
     data = builder.build(round(run.result["simulated_seconds"] * SECOND))
+    services = [*data["healthy"], *data["healthy_without_lane"]]
     for now, counts in expected.items():
-        lanes = {name: find_state(series, now, [0])[0] for name, series in data["healthy"]}
+        lanes = {name: find_state(series, now, [0])[0] for name, series in services}
         cards = Counter(
             service
             for service, *_, track in data["tasks"]

@@ -95,7 +95,7 @@ class SwarmPage {
     this.buttons.get("d")?.classList.add("answer");
     this.timeline = new Timeline(this.views, { preview: (t) => this.show(t), seek, parting });
     const legend =
-      runs.some((run) => run.healthy.length > run.without_lane.length) &&
+      runs.some((run) => run.healthy.length) &&
       html(
         "p",
         "lane-legend muted",
