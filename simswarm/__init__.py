@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from simswarm.sweeps.api import sweep
     from simswarm.sweeps.table import Table
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 __all__ = [
     "BundleError",
     "Cluster",
