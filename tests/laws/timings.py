@@ -13,9 +13,7 @@ from math import ceil
 from random import Random
 
 import simswarm
-from simswarm.runner.expectations.lasting_states import IDLE_PERIOD
 from simswarm.runner.results.run import Run
-from simswarm.swarm.base.time import SECOND, parse_duration
 from simswarm.worlds.sim.machine.containers import LOST
 from tests.laws.idleness import is_busy
 from tests.laws.scenarios import Document
@@ -208,32 +206,15 @@ def _list_failed(scenario: Document, run: Run) -> list[Document]:
 
 def _compare_failures(run: Run, edited: Document, edit: str) -> Iterator[str]:
     """Yield a message for each expectation of an edited scenario, all of which failed in a run."""
-    if not edited["expect"]:
-        return
     failures = {result.name: result.message for result in run.expectations}
-    rerun = simswarm.run(edited)
-    for entry, result in zip(edited["expect"], rerun.expectations, strict=True):
-        if result.verdict == "pass" and not _is_undecided_by_later_crash(entry, rerun):
+    for result in simswarm.run(edited).expectations if edited["expect"] else ():
+        if result.verdict == "pass":
             yield (
                 f"{result.name} fails ({failures[result.name]}), "
                 f"but passes {edit} ({result.message}) in {json.dumps(edited)}"
             )
         else:
             yield ""
-
-
-def _is_undecided_by_later_crash(entry: Document, run: Run) -> bool:
-    """Return True if the release first crashes after both the deadline and Swarm's work on it."""
-    keys = _get_keys(entry)
-    start = _resolve_time(keys["after"], run)
-    within = parse_duration(keys["within"]) / SECOND
-    idle_period = IDLE_PERIOD / SECOND
-    return run.verdict == "undecided" and any(
-        premise.failed_at > start + max(within, idle_period)
-        and not is_busy(run, keys["service"], premise.failed_at - idle_period)
-        for premise in run.unmet_premises
-        if "crashes: a new task" in premise.message
-    )
 
 
 # ── 9. An unused label turns no failure into a pass ──────────────────────────────────────────
