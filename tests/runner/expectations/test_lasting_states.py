@@ -12,6 +12,7 @@ pytestmark = pytest.mark.slow
 LEFTOVER = "(a state from before the event must last, even for `eventually`)"
 MOMENT = "(`eventually` checks a moment)"
 RELEASE = "{id: it, at: 2s, update: {service: web, image: 'web:2'}}"
+BAD_RELEASE = "{id: it, at: 2s, update: {service: web, image: 'web:2'}, may_fail: true}"
 LABEL = "docker: node update --label-add unused=1 m1"
 ON_WORKERS = "placement: {constraints: [node.role == worker]}"
 RECOVERIES = [
@@ -220,6 +221,50 @@ def test_a_leftover_before_the_first_crash_of_a_release_leaves_the_run_undecided
     run = play(kind % "after: it, within: 5s", RELEASE, deploy=deploy, image=image)
     assert run.verdict == "undecided"
     assert run.unmet_premises[0].message == "the release of web crashes: a new task exited with 1"
+
+
+@pytest.mark.parametrize("kind", RECOVERIES)
+@pytest.mark.parametrize("code", [0, 1])
+@pytest.mark.parametrize("restart", ["condition: none", "delay: 30s"])
+def test_a_leftover_that_ends_after_its_deadline_does_not_pass(kind, code, restart):
+    update = "update_config: {order: start-first, parallelism: 0}"
+    settings = {
+        "deploy": f"{ON_WORKERS}, {update}, restart_policy: {{{restart}}}",
+        "image": f"exit: {{after: 40s, code: {code}}}",
+        "rest": "until: 90s",
+    }
+    assert check(kind % "after: it, within: 1m", BAD_RELEASE, **settings).verdict == "fail"
+    run = play(kind % "after: it, within: 5s", BAD_RELEASE, **settings)
+    (result,) = run.expectations
+    assert (run.verdict, result.verdict) == ("undecided", "undecided")
+    assert result.message.startswith("the state from before the event held only until 4")
+    assert result.message.endswith("although no later event fired; set a longer `within`")
+
+
+@pytest.mark.parametrize("kind", RECOVERIES)
+def test_a_leftover_passes_if_a_later_event_ends_it(kind):
+    events = RELEASE, "{at: 1m, scale: {web: 0}}"
+    deploy = f"{ON_WORKERS}, update_config: {{order: start-first, parallelism: 0}}"
+    assert check(kind % "after: it, within: 5s", *events, deploy=deploy).verdict == "pass"
+
+
+def test_a_leftover_passes_if_the_end_of_a_fault_ends_it():
+    run = simswarm.run(f"""
+simswarm: 1
+begin: converged
+cluster: {{managers: 1, workers: 1}}
+stack: {{services: {{web: {{image: "web:1", deploy: {{mode: global}}}}}}}}
+events: [{{at: 1s, drain: w1, for: 1m}}, {{id: it, at: 30s, {LABEL}}}]
+expect:
+  - placement: {{service: web, never: w1, after: it, within: 5s}}
+  - placement: {{service: web, never: w1, during: end}}
+""")
+    assert [result.verdict for result in run.expectations] == ["pass", "fail"]
+
+
+@pytest.mark.parametrize("kind", [RECOVERIES[0], RECOVERIES[2]])
+def test_a_leftover_passes_if_a_dependency_ends_it_after_the_deadline(kind):
+    assert check_dependent_service(kind, "10s").verdict == "pass"
 
 
 @pytest.mark.parametrize(("crash_at", "verdict"), [("25s", "pass"), ("15s", "fail")])
