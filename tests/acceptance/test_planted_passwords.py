@@ -11,7 +11,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from simswarm.cli.app import run
+from simswarm.files.yamltext import Document
 from simswarm.scenario.loading.load import load_locked, load_scenario
+from simswarm.scenario.loading.option_mask import mask_excerpts
 from simswarm.scenario.loading.write import format_locked_scenario
 from tests.searches import scale_examples
 from tests.unpacking import unpack
@@ -155,6 +157,27 @@ def test_no_command_prints_or_saves_a_password(tmp_path_factory, capsys, planted
         for path in Path().rglob("*"):
             if path.is_file() and str(path) not in inputs:
                 assert not find_leak(path.read_bytes()), path
+
+
+@pytest.mark.parametrize("symbol", "!#%^*+~?:$é")
+def test_an_excerpt_hides_the_rest_of_a_password_whose_start_looks_secret(symbol):
+    for form in (*FORMS, "serve --password {}", "DB_PASSWORD={}"):
+        command = form.format(f"{MARKER}K7a{symbol}{MARKER}").replace("$", "$$")
+        document = Document(json.dumps({"services": {"web": {"command": [command]}}}), "stack.yml")
+        (problem,) = mask_excerpts([document.problem("", "", ("services",))], [document])
+        ((_, line),) = problem.excerpt
+        assert line.startswith('{"services": {"web": {"command": ["')
+        assert MARKER not in line
+
+
+@pytest.mark.parametrize("symbol", "!#%^*+~?")
+def test_a_syntax_error_hides_a_whole_password_with_a_symbol(tmp_path, capsys, symbol):
+    path = tmp_path / "stack.yml"
+    path.write_text(f"services: {{web: {{command: cli -a {MARKER}K7a{symbol}{MARKER} ping]")
+    assert run(["check", str(path)]) != 0
+    output = "".join(capsys.readouterr())
+    assert "cli -a ***" in output
+    assert not find_leak(output.encode())
 
 
 @pytest.mark.parametrize("password", ["red-tulip", "12345"])

@@ -69,20 +69,32 @@ def mask_excerpts(problems: list[Problem], documents: Iterable[Document]) -> lis
         _mask_data(() if is_scenario else ("stack",), document.data, mask)
     forms = (form for word in mask.secrets.values() for form in (word, word.replace("$", "$$")))
     spellings = {written for form in forms for written in (form, json.dumps(form)[1:-1])}
-    words = sorted(spellings, key=len, reverse=True)
-
-    def hide(line: str) -> str:
-        for word in filter(line.__contains__, words):
-            # A plain or short word may be a key or a name elsewhere in the line.
-            is_ordinary = len(word) < MIN_SECRET_LENGTH or (word.isalpha() and word.islower())
-            pattern = rf"({_FLAG if is_ordinary else ''}){re.escape(word)}(?![a-z])"
-            line = re.sub(pattern, r"\g<1>" + "*" * len(word), line)
-        return line
-
+    masked = _hide_words(spellings, {line for problem in problems for _, line in problem.excerpt})
     return [
-        problem._replace(excerpt=tuple((number, hide(line)) for number, line in problem.excerpt))
+        problem._replace(excerpt=tuple((number, masked[line]) for number, line in problem.excerpt))
         for problem in problems
     ]
+
+
+def _hide_words(words: Iterable[str], lines: Iterable[str]) -> dict[str, str]:
+    """Map each line to a copy with asterisks for the words, even for those that are half hidden.
+
+    A `Document` has already hidden what looks secret, which may be only a password's beginning.
+    """
+    masked = {line: list(line) for line in lines}
+    for word in words:
+        long_enough = (line for line in masked if len(line) >= len(word))
+        candidates = [line for line in long_enough if word in line or "*" in line]
+        if not candidates:
+            continue
+        # A plain or short word may be a key or a name elsewhere in the line.
+        is_ordinary = len(word) < MIN_SECRET_LENGTH or (word.isalpha() and word.islower())
+        spelling = "".join(f"[{re.escape(character)}*]" for character in word)
+        pattern = re.compile(rf"(?={_FLAG if is_ordinary else ''}({spelling})(?![a-z]))")
+        for line in candidates:
+            for found in pattern.finditer(line):
+                masked[line][found.start(1) : found.end(1)] = "*" * len(word)
+    return {line: "".join(characters) for line, characters in masked.items()}
 
 
 def _mask_data(path: tuple[str, ...], value: Any, mask: SecretMask) -> Any:
