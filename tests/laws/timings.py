@@ -221,7 +221,7 @@ def _compare_failures(run: Run, edited: Document, edit: str) -> Iterator[str]:
 
 
 def check_unused_label(scenario: Document, run: Run, random: Random) -> Iterator[str]:
-    """Label a node while Swarm works on a single event, after which an expectation fails."""
+    """Set a label while Swarm works on a single event, after which an expectation fails."""
     return filter(None, compare_with_unused_label(scenario, run, random))
 
 
@@ -243,9 +243,20 @@ def compare_with_unused_label(scenario: Document, run: Run, random: Random) -> I
         if busy:
             time = random.choice(list(busy))
             # The command fails if the event has left no leader.
-            label = {"at": f"{time}s", "label": {"m1": {"unused": "yes"}}, "may_fail": True}
+            label = {"at": f"{time}s", **_choose_unused_label(scenario), "may_fail": True}
             edited = scenario | {"events": [event, label], "expect": busy[time]}
             yield from _compare_failures(run, edited, f"with a label at {time} s")
+
+
+def _choose_unused_label(scenario: Document) -> Document:
+    """Return an action that sets a label, and changes no task.
+
+    Whenever a node changes, Swarm replaces the node's outdated tasks of global services.
+    """
+    services = scenario["stack"]["services"].values()
+    if any(service.get("deploy", {}).get("mode") == "global" for service in services):
+        return {"docker": "network create --driver overlay --label unused=yes unused"}
+    return {"label": {"m1": {"unused": "yes"}}}
 
 
 # ── 10. A budget includes the recovery ───────────────────────────────────────────────────────
