@@ -24,6 +24,7 @@ from simswarm.runner.expectations.checker import ExpectationResult
 from simswarm.runner.interactive import NotConverged
 from simswarm.runner.results.run import Run
 from simswarm.swarm.base.time import SECOND, Instant, parse_duration
+from simswarm.swarm.base.trace.scenario import EventFired
 from simswarm.sweeps.job import run_job
 from simswarm.sweeps.notes import list_checks_not_passed
 from simswarm.sweeps.sweep import plan
@@ -188,14 +189,28 @@ def _measure_imbalance(by: str, by_node: Counter[str], run: Run) -> int:
 def check_neutral_edit(scenario: Document, run: Run, random: Random) -> Iterator[str]:
     """Drop and reorder expectations, add empty sections, and write out defaults."""
     edited = copy.deepcopy(scenario)
-    edited["expect"] = random.sample(edited["expect"], random.choice([10, 5, 2, 1]))
+    kept = random.sample(edited["expect"], random.choice([10, 5, 2, 1]))
     edited.setdefault("applications", random.choice([{"db": {}}, {"web": {}}, {}]))
     edited.setdefault("traffic", [])
     edited["cluster"] |= {"network": "lan", "strategy": "spread", "node": {"boot": "5s"}}
     edited["stack"]["services"]["db"]["deploy"]["replicas"] = 1
     for entry in edited["expect"]:
         entry.get("spread", {}).setdefault("max_difference", 1)
-    return _compare_verdicts(run, simswarm.run(edited))
+    rerun = simswarm.run(edited | {"expect": kept})
+    if _list_crashes(rerun) != _list_crashes(run):
+        # A turn waits for the expectations about it, so other faults have hit the swarm.
+        rerun = simswarm.run(edited | {"expect": edited["expect"][::-1]})
+    return _compare_verdicts(run, rerun)
+
+
+def _list_crashes(run: Run) -> list[tuple[Instant, tuple[str, ...]]]:
+    """Return the time and the nodes of each crash. Only those of `each(…)` can vary."""
+    events = (record for record in run._records if isinstance(record, EventFired))
+    return [
+        (event.t_ns, event.targets)
+        for event in events
+        if event.action == "crash" and not event.undone
+    ]
 
 
 # ── 4. The commands agree ────────────────────────────────────────────────────────────────────

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 import simswarm
 from simswarm.runner.expectations.checks import CHECKERS
-from tests.laws.laws import LAWS, check_phases, check_table
+from tests.laws.laws import LAWS, check_neutral_edit, check_phases, check_table
 from tests.laws.recoveries import generate_recovery
 from tests.laws.scenarios import generate_scenario
 from tests.searches import sample
@@ -91,3 +91,29 @@ def test_the_table_agrees_with_the_verdicts_of_a_global_service(fault):
     run = simswarm.run(scenario)
     assert list(check_table(scenario, run, Random(1))) == []
     assert run.verdict == ("pass" if "crash" in fault else "fail")
+
+
+@pytest.mark.slow
+def test_an_expectation_that_prolongs_the_turns_is_not_neutral():
+    db = {"image": "db:1", "volumes": ["data:/data"], "deploy": {}}
+    db["deploy"]["placement"] = {"constraints": ["node.role == worker"]}
+    data = {"name": "data", "data_kept": {"service": "db"}}
+    windows = [
+        {"name": f"x{number}", "raft": {"leader_changes": 0, "during": "it..it + 1m"}}
+        for number in range(9)
+    ]
+    scenario = {
+        "simswarm": 1,
+        "seed": 4,
+        "begin": "converged",
+        "cluster": {"managers": 1, "workers": 2},
+        "stack": {"services": {"db": db}, "volumes": {"data": {}}},
+        # Whether Swarm notices so short an outage depends on the time of the last heartbeat.
+        "events": [{"id": "it", "at": "5s", "crash": "each(workers)", "for": "6s"}],
+        "expect": [data, *windows],
+    }
+    run = simswarm.run(scenario)
+    assert run.expectations[0].verdict == "pass"
+    assert simswarm.run(scenario | {"expect": [data]}).expectations[0].verdict == "fail"
+    keeps_only_the_first = Random(25)
+    assert list(check_neutral_edit(scenario, run, keeps_only_the_first)) == []
