@@ -26,7 +26,6 @@ from simswarm.scenario.grammar.targets import (
 )
 from simswarm.scenario.model import Event
 from simswarm.swarm.base.entropy import Entropy
-from simswarm.swarm.base.values import label
 
 
 class Resolver:
@@ -102,7 +101,7 @@ class Resolver:
 
     def _has_label(self, name: str, key: str, value: str) -> bool:
         facts = self._view.committed.find_node(name)
-        return facts is not None and label(facts.node.spec.labels, key) == value
+        return facts is not None and self._view.committed.get_label(facts.node, key) == value
 
     def _find_nodes_running(self, service: str) -> list[str]:
         facts = self._view.committed.services_by_name.get(service)
